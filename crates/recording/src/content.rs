@@ -37,6 +37,11 @@ impl Content {
         self.length
     }
 
+    /// Returns the number of its extents.
+    pub(crate) fn extents(&self) -> usize {
+        self.extents.len()
+    }
+
     /// Returns the extents within these bytes.
     pub(crate) fn slice(&self, bytes: &Range<u64>) -> Extents {
         if bytes.is_empty() {

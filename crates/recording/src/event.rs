@@ -4,6 +4,7 @@ use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use crate::attributes::Attributes;
 use crate::content::Source;
@@ -46,6 +47,8 @@ pub enum FileKind {
 pub(crate) struct Event {
     /// Time since the run began. The events of a copy continue from the time of its crash.
     pub(crate) at_ns: u64,
+    /// The time of modification that a change has given its file, or the directories of its names.
+    pub(crate) modified: Option<SystemTime>,
     pub(crate) body: Body,
 }
 
@@ -168,6 +171,8 @@ pub enum Mark {
     LastCrashPoint,
     /// All events so far belong to the setup, which a copy does not repeat. So none of them is a crash point.
     SetupStep,
+    /// A program has printed the beginning of a line. A later event adds the whole line to its output.
+    UnfinishedLine,
 }
 
 /// The end of an operation.
@@ -218,5 +223,19 @@ impl Change {
             | Change::Attributes { file, .. } => Some(*file),
             Change::Exchanged { .. } => None,
         }
+    }
+
+    /// Returns the directories whose entries it changes.
+    pub(crate) fn directories(&self) -> impl Iterator<Item = FileId> {
+        let names = match self {
+            Change::Created { name, .. } => [name.as_ref(), None],
+            Change::Linked { name, .. } | Change::Removed { name, .. } => [Some(name), None],
+            Change::Renamed { from, to, .. } => [Some(from), Some(to)],
+            Change::Exchanged { one, other } => [Some(one), Some(other)],
+            Change::Written { .. } | Change::Resized { .. } | Change::Attributes { .. } => {
+                [None, None]
+            }
+        };
+        names.into_iter().flatten().map(|name| name.directory)
     }
 }

@@ -5,7 +5,9 @@ use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 
+use sandbox_types::disk::crash::{DATA, HOME, TEMPORARY};
 use stdx::files;
 
 use crate::event::{FileId, FileKind, Name};
@@ -30,6 +32,8 @@ pub(crate) struct FirstFiles {
     by_name: HashMap<Name, FileId>,
     /// The top directory of each disk.
     pub(crate) roots: Vec<FileId>,
+    /// For `ordeal crash`: the top directory of the disk that has the data directory, `$HOME` and `$TMPDIR`.
+    pub(crate) program_root: OnceLock<FileId>,
 }
 
 impl FirstFiles {
@@ -95,6 +99,25 @@ impl FirstFiles {
 
     pub(crate) fn named(&self, name: &Name) -> Option<FileId> {
         self.by_name.get(name).copied()
+    }
+
+    /// Turns a path below the top directory `root` into the path that the user knows.
+    pub(crate) fn shown(&self, root: FileId, path: PathBuf) -> PathBuf {
+        if self.program_root.get() != Some(&root) {
+            return path;
+        }
+
+        for (directory, shown) in [(DATA, ""), (HOME, "$HOME"), (TEMPORARY, "$TMPDIR")] {
+            if let Ok(rest) = path.strip_prefix(directory) {
+                return Path::new(shown).iter().chain(rest).collect();
+            }
+        }
+        Path::new("..").iter().chain(&path).collect()
+    }
+
+    /// Returns the sum of the files' lengths.
+    pub(crate) fn bytes(&self) -> u64 {
+        self.files.iter().map(|file| file.length).sum()
     }
 
     /// Returns the lowest number that no first file has.

@@ -8,6 +8,7 @@
 //!
 //! Only [`Recorder`] and [`Workspace`] write files. All other types are pure functions of a recording.
 
+mod allocation;
 mod attributes;
 mod calls;
 mod cause;
@@ -16,6 +17,7 @@ mod content;
 mod event;
 mod first_files;
 mod model;
+mod program;
 mod recorder;
 mod state;
 mod store;
@@ -27,12 +29,13 @@ mod workspace;
 pub use attributes::Attributes;
 pub use calls::{Description, Operations};
 pub use cause::{Retest, find_cause};
-pub use choice::{Candidate, Choice, Coverage, Outcome, Rules, Spares, Survivors};
+pub use choice::{Candidate, Choice, Coverage, Outcome, Rules, Spares, Survivors, Turn, Wanted};
 pub use content::Source;
 pub use event::{
     Answer, Change, DiskEvent, FileId, FileKind, Mark, Name, Position, Reply, SyncCall,
     SyncOutcome, Watched,
 };
+pub use program::{Acknowledgements, Printing};
 pub use recorder::{DiskRecorder, End, Limits, Recorder, Recording, Writer};
 pub use state::{Crashed, State};
 pub use timeline::{Cut, Timeline};

@@ -5,7 +5,6 @@
 
 use std::ffi::OsStr;
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Instant, SystemTime};
@@ -13,6 +12,7 @@ use std::time::{Instant, SystemTime};
 use sandbox_types::disk::DiskModel;
 use stdx::sync::lock;
 
+use crate::allocation::Allocation;
 use crate::attributes::Attributes;
 use crate::event::{Body, Change, DiskEvent, Event, FileId, FileKind, Mark, Name, Position};
 use crate::first_files::Inodes;
@@ -50,13 +50,13 @@ pub struct Recording {
     pub(crate) end: Option<End>,
     /// Files whose mapped pages the kernel wrote back only after that end, each with its disk.
     pub(crate) mapped_after_end: Vec<(usize, FileId)>,
-    /// The part of the store's data that these events refer to.
-    data: Range<u64>,
+    /// The parts of the store's data that these events refer to.
+    pub(crate) data: Allocation,
 }
 
 impl Drop for Recording {
     fn drop(&mut self) {
-        self.store.free(&self.data);
+        self.data.free(&self.store);
     }
 }
 
@@ -92,31 +92,46 @@ impl Recorder {
     ) -> io::Result<Arc<Recorder>> {
         let wall_clock = SystemTime::now() - began.elapsed();
         let (store, inodes) = Store::create(directory, roots, nodes, model, wall_clock)?;
-        Ok(Recorder::new(Arc::new(store), inodes, 0, 0, began, limits))
+        let recorder = Recorder::idle(began, limits);
+        recorder.restart(Arc::new(store), inodes, 0, None);
+        Ok(recorder)
     }
 
-    pub(crate) fn new(
-        store: Arc<Store>,
-        inodes: Inodes,
-        first: Position,
-        pause_ns: u64,
-        began: Instant,
-        limits: Limits,
-    ) -> Arc<Recorder> {
-        let recording = Recording {
-            data: store.data_end()..store.data_end(),
-            store,
-            first,
-            events: Vec::new(),
-            pause_ns,
-            end: None,
-            mapped_after_end: Vec::new(),
-        };
+    /// Returns a recorder that ignores all events until a [`Workspace`](crate::Workspace) lets it record a copy. `began` is the
+    /// start of the first run.
+    pub fn idle(began: Instant, limits: Limits) -> Arc<Recorder> {
         Arc::new(Recorder {
             began,
             limits,
-            growing: Mutex::new(Some(Growing { recording, inodes })),
+            growing: Mutex::new(None),
         })
+    }
+
+    /// Begins a new recording, whose first event has the position `first`. That of a copy continues from the time of its crash.
+    pub(crate) fn restart(
+        &self,
+        store: Arc<Store>,
+        inodes: Inodes,
+        first: Position,
+        crash_ns: Option<u64>,
+    ) {
+        let elapsed_ns = self.began.elapsed().as_nanos() as u64;
+        let recording = Recording {
+            data: Allocation::default(),
+            store,
+            first,
+            events: Vec::new(),
+            pause_ns: crash_ns.map_or(0, |crash_ns| elapsed_ns.saturating_sub(crash_ns)),
+            end: None,
+            mapped_after_end: Vec::new(),
+        };
+        *lock(&self.growing) = Some(Growing { recording, inodes });
+    }
+
+    /// Returns the number of the events so far.
+    pub fn events(&self) -> usize {
+        let growing = lock(&self.growing);
+        growing.as_ref().map_or(0, |it| it.recording.events.len())
     }
 
     /// Returns the handle through which the disk with this number records.
@@ -130,7 +145,7 @@ impl Recorder {
     /// Appends a mark.
     pub fn mark(&self, mark: Mark) {
         if let Some(growing) = &mut *lock(&self.growing) {
-            self.push(&mut growing.recording, Body::Mark(mark));
+            self.push(&mut growing.recording, Body::Mark(mark), None);
         }
     }
 
@@ -144,7 +159,12 @@ impl Recorder {
         Some((growing.recording, growing.inodes))
     }
 
-    fn push(&self, recording: &mut Recording, body: Body) -> Option<Position> {
+    fn push(
+        &self,
+        recording: &mut Recording,
+        body: Body,
+        modified: Option<SystemTime>,
+    ) -> Option<Position> {
         if recording.events.len() >= self.limits.events {
             recording.end.get_or_insert(End::Limit);
         }
@@ -153,7 +173,11 @@ impl Recorder {
         }
 
         let at_ns = (self.began.elapsed().as_nanos() as u64).saturating_sub(recording.pause_ns);
-        recording.events.push(Event { at_ns, body });
+        recording.events.push(Event {
+            at_ns,
+            modified,
+            body,
+        });
         Some(recording.first + recording.events.len() - 1)
     }
 }
@@ -188,9 +212,27 @@ pub struct Writer<'a> {
 impl Writer<'_> {
     /// Appends an event.
     pub fn push(&mut self, event: DiskEvent) -> Option<Position> {
+        self.push_with_time(event, None)
+    }
+
+    /// Appends a change, with the time of modification that programs now see for its file or for the directories of its names.
+    pub fn push_change(
+        &mut self,
+        change: Change,
+        modified: Option<SystemTime>,
+    ) -> Option<Position> {
+        self.push_with_time(DiskEvent::Change(change), modified)
+    }
+
+    fn push_with_time(
+        &mut self,
+        event: DiskEvent,
+        modified: Option<SystemTime>,
+    ) -> Option<Position> {
         let disk = self.disk;
         let recording = &mut self.growing.as_mut()?.recording;
-        self.recorder.push(recording, Body::Disk { disk, event })
+        self.recorder
+            .push(recording, Body::Disk { disk, event }, modified)
     }
 
     /// Ends the recording early.
@@ -236,13 +278,15 @@ impl Writer<'_> {
     ) -> Option<Change> {
         let file = self.file(inode)?;
         let recording = &mut self.growing.as_mut()?.recording;
-        let bytes = recording.data.end - recording.data.start + data.len() as u64;
-        if bytes > self.recorder.limits.bytes {
+        if recording.data.bytes + data.len() as u64 > self.recorder.limits.bytes {
             recording.end.get_or_insert(End::Limit);
         }
 
         let stored = match recording.end {
-            None => recording.store.append(offset, data).ok(),
+            None => recording
+                .data
+                .append(&recording.store, file, offset, data)
+                .ok(),
             Some(_) => None,
         };
         let Some(source) = stored else {
@@ -254,7 +298,6 @@ impl Writer<'_> {
             return None;
         };
 
-        recording.data.end = recording.store.data_end();
         Some(Change::Written {
             file,
             bytes: offset..offset + data.len() as u64,

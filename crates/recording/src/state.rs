@@ -155,6 +155,9 @@ fn lose_power(
             for (name, before) in entry.undo.iter().rev() {
                 model.image.assign(name, *before, &store.first);
             }
+            for (directory, modified) in entry.times_before.iter().rev() {
+                model.image.file_mut(*directory, &store.first).modified = *modified;
+            }
         }
     }
 

@@ -67,15 +67,20 @@ impl Store {
         FileId(self.next_file.fetch_add(1, Relaxed))
     }
 
-    pub(crate) fn data_end(&self) -> u64 {
-        self.data_end.load(Relaxed)
+    /// Returns the lowest number that no file has yet.
+    pub(crate) fn next_file(&self) -> FileId {
+        FileId(self.next_file.load(Relaxed))
     }
 
-    /// Stores the data of a write to this offset of a file.
-    pub(crate) fn append(&self, offset: u64, data: &[u8]) -> io::Result<Source> {
-        let at = self.data_end.fetch_add(data.len() as u64, Relaxed);
-        self.data.write_all_at(data, at)?;
-        Ok(Source::Recorded(at.wrapping_sub(offset)))
+    /// Reserves a part of the data. It takes no space until it is written.
+    pub(crate) fn reserve(&self, length: u64) -> Range<u64> {
+        let start = self.data_end.fetch_add(length, Relaxed);
+        start..start + length
+    }
+
+    /// Fills a reserved part of the data.
+    pub(crate) fn write(&self, at: u64, data: &[u8]) -> io::Result<()> {
+        self.data.write_all_at(data, at)
     }
 
     /// Frees the data of a recording that nobody needs any more.

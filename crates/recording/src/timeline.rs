@@ -11,11 +11,14 @@ use crate::recorder::{End, Recording};
 use crate::state::{Crashed, State};
 use crate::store::Store;
 
-/// Number of checkpoints of a long recording. A state replays only the events since the last checkpoint before it.
-const CHECKPOINTS: usize = 64;
+/// Fewest events between two checkpoints. A state replays only the events since the last checkpoint before it.
+const LEAST_DISTANCE: usize = 64;
 
-/// Fewest events between two checkpoints.
-const LEAST_DISTANCE: usize = 512;
+/// Parts of checkpoints for each event. Large checkpoints are further apart, so all of them grow no faster than the recording.
+const PARTS_PER_EVENT: usize = 2;
+
+/// Number of checkpoints that a recording gets however many files it has.
+const CHECKPOINTS_OF_MANY_FILES: usize = 64;
 
 /// The disks of one cluster through time.
 #[derive(Debug)]
@@ -29,6 +32,8 @@ pub struct Timeline {
     mapped: BTreeMap<FileId, Range<Position>>,
     /// The positions at which a command ran.
     commands: Vec<Range<Position>>,
+    /// Directories in which a program keeps no data. A second crash leaves nothing there that a copy has written.
+    pub(crate) scratch: Vec<FileId>,
 }
 
 /// The part of a cluster's history that comes before a crash.
@@ -58,11 +63,15 @@ impl Timeline {
     }
 
     fn replay(recording: Recording, parent: Option<Arc<Timeline>>, mut model: Model) -> Timeline {
-        let distance = LEAST_DISTANCE.max(recording.events.len() / CHECKPOINTS);
         let mut checkpoints = vec![model.clone()];
-        for (count, event) in (1_usize..).zip(&recording.events) {
+        let mut due = model.position + LEAST_DISTANCE;
+        for event in &recording.events {
             model.apply(event);
-            if count.is_multiple_of(distance) {
+            if model.position == due {
+                let for_files = (model.shared_parts() / PARTS_PER_EVENT)
+                    .min(recording.events.len() / CHECKPOINTS_OF_MANY_FILES);
+                let for_data = model.own_parts() / PARTS_PER_EVENT;
+                due += LEAST_DISTANCE.max(for_files).max(for_data);
                 checkpoints.push(model.clone());
             }
         }
@@ -70,6 +79,7 @@ impl Timeline {
         Timeline {
             mapped: mapped_files(&recording),
             commands: command_times(&recording),
+            scratch: parent.as_ref().map_or(Vec::new(), |it| it.scratch.clone()),
             recording,
             parent,
             checkpoints,
@@ -97,6 +107,15 @@ impl Timeline {
 
     pub(crate) fn first_model(&self) -> Model {
         self.checkpoints[0].clone()
+    }
+
+    pub(crate) fn first_image(&self) -> &Image {
+        &self.checkpoints[0].image
+    }
+
+    /// Returns the bytes of the first files and of all recorded writes. No state needs more space.
+    pub fn bytes(&self) -> u64 {
+        self.store().first.bytes() + self.recording.data.bytes
     }
 
     pub(crate) fn last_image(&self) -> &Image {
@@ -147,7 +166,7 @@ impl Timeline {
                 Body::Disk {
                     event: DiskEvent::Change(change),
                     ..
-                } => files.extend(change.file()),
+                } => files.extend(change.directories().chain(change.file())),
                 Body::Disk {
                     event: DiskEvent::Settled(changes),
                     ..
@@ -160,7 +179,16 @@ impl Timeline {
 
     /// Returns the disks right after a crash.
     pub fn crash(&self, state: State) -> Crashed {
-        Crashed::new(self.model_at(state.position), state)
+        self.crash_model(self.model_at(state.position), state)
+    }
+
+    /// Does the same with the model at the state's position.
+    pub(crate) fn crash_model(&self, model: Model, state: State) -> Crashed {
+        let mut crashed = Crashed::new(model, state);
+        if self.is_of_copy() && !self.scratch.is_empty() {
+            self.discard_scratch(&mut crashed.after.image);
+        }
+        crashed
     }
 
     /// Returns the time of a crash, in nanoseconds since the run began.
@@ -211,12 +239,15 @@ impl Timeline {
         })
     }
 
-    /// Returns true if any program has changed a file on the disk of a node, before the last crash point.
+    /// Returns true if any program has changed a file on the disk of a node, apart from the scratch files of a copy.
     pub fn has_changes(&self) -> bool {
-        let events = self.events().map(|(_, event)| &event.body);
-        let mut events =
-            events.take_while(|body| !matches!(body, Body::Mark(Mark::LastCrashPoint)));
-        events.any(|body| matches!(body, Body::Disk { disk, event: DiskEvent::Change(_) } if *disk < self.store().nodes))
+        self.events().any(|(_, event)| match &event.body {
+            Body::Disk {
+                disk,
+                event: DiskEvent::Change(change),
+            } => *disk < self.store().nodes && !self.is_scratch(change, self.last_image()),
+            Body::Disk { .. } | Body::Mark(_) => false,
+        })
     }
 
     /// Returns true if a command of the test has written to its own disk, which is how a command acknowledges its work.

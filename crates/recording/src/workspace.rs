@@ -10,9 +10,13 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{Instant, SystemTime};
 
-use rustix::fs::{CWD, FileType, Mode, SeekFrom, mknodat, seek};
+use rustix::fs::{
+    AtFlags, CWD, FileType, Mode, SeekFrom, Timespec, Timestamps, UTIME_OMIT, mknodat, seek,
+    utimensat,
+};
 use stdx::files;
 
 use crate::attributes::Attributes;
@@ -35,6 +39,8 @@ pub struct Workspace {
     roots: Vec<PathBuf>,
     /// Directory of the files that have no name in the present state. A later state may need them again.
     spare: PathBuf,
+    /// The files from this number on were created by copies. Few states need them again, so they are not kept as spare files.
+    first_of_copies: FileId,
     /// `None` if the directories have unknown content, so that the next state begins with the first files again.
     built: Option<Built>,
 }
@@ -52,9 +58,13 @@ struct Built {
 impl Workspace {
     /// Takes a directory for each disk of a timeline. They must be on the file system of the recording, and need not exist.
     pub fn new(timeline: &Timeline, roots: Vec<PathBuf>) -> Workspace {
+        static WORKSPACES: AtomicUsize = AtomicUsize::new(0);
+
         let store = timeline.store().clone();
+        let number = WORKSPACES.fetch_add(1, Relaxed);
         Workspace {
-            spare: store.directory.join("spare"),
+            spare: store.directory.join(format!("spare-{number}")),
+            first_of_copies: store.next_file(),
             store,
             roots,
             built: None,
@@ -77,17 +87,26 @@ impl Workspace {
 
     /// Begins to record a copy on the state that was built last. `began` is the start of the first run.
     pub fn record(&mut self, crashed: &Crashed, began: Instant, limits: Limits) -> Arc<Recorder> {
+        let recorder = Recorder::idle(began, limits);
+        self.record_with(&recorder, crashed);
+        recorder
+    }
+
+    /// Does the same with a recorder that is idle or finished.
+    pub fn record_with(&mut self, recorder: &Recorder, crashed: &Crashed) {
         let built = self.built.as_mut();
         let inodes = built.map(|built| std::mem::take(&mut built.inodes));
-        let pause_ns = (began.elapsed().as_nanos() as u64).saturating_sub(crashed.after.now_ns);
-        Recorder::new(
+        recorder.restart(
             self.store.clone(),
             inodes.unwrap_or_default(),
             crashed.after.position,
-            pause_ns,
-            began,
-            limits,
-        )
+            Some(crashed.after.now_ns),
+        );
+    }
+
+    /// Notes that the directories have changed without a record, so the next state begins with the first files again.
+    pub fn forget(&mut self) {
+        self.built = None;
     }
 
     /// Ends that recording, after all programs of the copy have ended. Returns the copy's timeline, which continues `parent`.
@@ -121,7 +140,14 @@ impl Workspace {
     /// # Errors
     /// A file cannot be copied.
     pub fn export(&self, disk: usize, target: &Path) -> io::Result<()> {
-        let root = &self.roots[disk];
+        self.export_directory(&self.roots[disk], target)
+    }
+
+    /// Does the same for one directory of a disk.
+    ///
+    /// # Errors
+    /// A file cannot be copied.
+    pub fn export_directory(&self, root: &Path, target: &Path) -> io::Result<()> {
         files::copy(root, target, &mut |path, metadata| {
             // A large file that never changed would otherwise take its time and space again for each failed state.
             let Some(first) = self.unchanged_first_file(metadata) else {
@@ -145,7 +171,10 @@ impl Workspace {
         fs::create_dir(&self.spare)?;
         let first = &self.store.first;
         for (root, id) in self.roots.iter().zip(&first.roots) {
-            files::remove(root)?;
+            // The directory itself stays, because a disk may be mounted on it.
+            for entry in fs::read_dir(root).into_iter().flatten() {
+                files::remove(&entry?.path())?;
+            }
             let original = first.get(*id).ok_or(io::ErrorKind::NotFound)?;
             files::copy(&original.path, root, &mut |_, _| Ok(true))?;
         }
@@ -170,6 +199,8 @@ struct Builder<'a> {
     names_of: HashMap<FileId, Vec<Name>>,
     /// Files that were made anew, and are still empty.
     made: Vec<FileId>,
+    /// Directories whose entries have changed. That has given them the present time.
+    touched: BTreeSet<FileId>,
 }
 
 impl<'a> Builder<'a> {
@@ -180,6 +211,7 @@ impl<'a> Builder<'a> {
             built,
             names_of: HashMap::new(),
             made: Vec::new(),
+            touched: BTreeSet::new(),
         };
         for (name, file) in builder.built.names.clone() {
             if let Some(first) = builder.store.first.named(&name) {
@@ -212,6 +244,7 @@ impl<'a> Builder<'a> {
 
         // All old names go first, so that each new name is free.
         for (name, present, _) in &changes {
+            self.touched.insert(name.directory);
             if let Some(file) = present {
                 self.detach(*file, name)?;
             }
@@ -226,13 +259,37 @@ impl<'a> Builder<'a> {
         let mut files: BTreeSet<FileId> = image.changed_files(first).collect();
         files.extend(self.built.files.keys().filter(|file| **file < first.end()));
         files.extend(&self.made);
+        files.extend(&self.touched);
         for file in files {
             let is_root = first.roots.contains(&file);
             if is_root || !self.names_mut(file).is_empty() {
                 self.update(file, image.file(file, first))?;
             }
         }
+        self.discard_files_of_copies();
         Ok(())
+    }
+
+    /// Deletes the files without a name that copies have created. Otherwise they would pile up with each state.
+    fn discard_files_of_copies(&mut self) {
+        let files = self.built.files.keys().copied();
+        let of_copies = files.filter(|file| *file >= self.workspace.first_of_copies);
+
+        for file in Vec::from_iter(of_copies) {
+            if !self.names_mut(file).is_empty() {
+                continue;
+            }
+            // A directory stays while it has entries.
+            let path = self.spare_path(file);
+            let is_gone = !self.built.spare.contains(&file)
+                || fs::remove_file(&path)
+                    .or_else(|_| fs::remove_dir(&path))
+                    .is_ok();
+            if is_gone {
+                self.built.spare.remove(&file);
+                self.built.files.remove(&file);
+            }
+        }
     }
 
     fn spare_path(&self, file: FileId) -> PathBuf {
@@ -316,24 +373,31 @@ impl<'a> Builder<'a> {
 
     /// Gives a file its data, time and attributes.
     fn update(&mut self, file: FileId, wanted: Arc<FileImage>) -> io::Result<()> {
+        let is_touched = self.touched.contains(&file);
         let present = match self.built.files.get(&file) {
-            Some(present) if Arc::ptr_eq(present, &wanted) => return Ok(()),
+            Some(present) if Arc::ptr_eq(present, &wanted) && !is_touched => return Ok(()),
             Some(present) => present.clone(),
             None => Arc::new(FileImage::unchanged(file, &self.store.first)),
         };
         let path = self.path(file)?;
 
-        let is_changed = present.content != wanted.content || present.modified != wanted.modified;
-        if wanted.kind == FileKind::Regular && is_changed {
+        let has_new_data = wanted.kind == FileKind::Regular && present.content != wanted.content;
+        if has_new_data {
             let target = OpenOptions::new().write(true).open(&path)?;
             target.set_len(wanted.content.length())?;
             for (bytes, source) in wanted.content.writes_from(&present.content) {
                 self.write(file, &target, bytes, source)?;
             }
-            target.set_modified(match wanted.modified {
+        }
+
+        // A file that was made anew has the present time too.
+        let is_new = present.attributes != wanted.attributes;
+        if has_new_data || is_touched || is_new || present.modified != wanted.modified {
+            let modified = match wanted.modified {
                 Some(time) => time,
                 None => self.first_attributes(file)?.modified,
-            })?;
+            };
+            set_modified(&path, modified)?;
         }
 
         if present.attributes != wanted.attributes {
@@ -392,6 +456,22 @@ impl<'a> Builder<'a> {
         }
         Ok(())
     }
+}
+
+/// Sets the time of a file of any type, without following a symbolic link.
+fn set_modified(path: &Path, time: SystemTime) -> io::Result<()> {
+    let last_modification = match time.duration_since(SystemTime::UNIX_EPOCH) {
+        Ok(since) => Timespec::try_from(since),
+        Err(before) => Timespec::try_from(before.duration()).map(|before| -before),
+    };
+    let times = Timestamps {
+        last_access: Timespec {
+            tv_sec: 0,
+            tv_nsec: UTIME_OMIT,
+        },
+        last_modification: last_modification.map_err(io::Error::other)?,
+    };
+    Ok(utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?)
 }
 
 fn write_zeros(target: &File, bytes: &Range<u64>) -> io::Result<()> {

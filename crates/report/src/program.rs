@@ -7,9 +7,11 @@ use crate::data::Data;
 use crate::html::Table;
 use crate::small_page::frame;
 use crate::{Run, bug_report, crash_state, sections, story};
-use records::plan::CrashCommand;
+use console::counts::{count, counted};
+use records::plan::{CrashCommand, Judging};
 use records::result::account::{Account, Incident};
 use records::run::calls;
+use records::run::crash_states::CrashStatesFile;
 use verdict::checks::{catalogue, plain};
 
 /// Lets the buttons copy their commands.
@@ -23,11 +25,34 @@ pub(crate) fn concerns_user(check: &Verdict) -> bool {
     check.valid != Valid::Yes || check.checker == catalogue::CRASH_STATES.name
 }
 
+/// Says how many states a run that is not valid has tested, and how many of them have failed. A valid run says more by itself.
+pub(crate) fn tested_states(run: &Run) -> Option<String> {
+    if run.valid == Valid::Yes || !run.plan.runs_one_program() {
+        return None;
+    }
+    let file: CrashStatesFile =
+        records::read_json(&run.directory.join(records::CRASH_STATES)).ok()?;
+    let coverage = file.coverage?;
+
+    Some(format!(
+        "{} at {} of {}, and {} failed",
+        counted(file.tested, "state"),
+        count(coverage.tested_points as u64),
+        counted(coverage.points, "crash point"),
+        count(coverage.failed as u64)
+    ))
+}
+
 /// Returns the user's commands, each with its label.
 pub(crate) fn commands(command: &CrashCommand) -> Vec<(&'static str, String)> {
     let mut commands = Vec::from_iter(command.setup.clone().map(|setup| ("The setup", setup)));
     commands.push(("The program", command.program_line()));
-    commands.push(("The check", command.check.clone()));
+    let label = if command.judging == Judging::Dump {
+        "The check, which must print the data of the last acknowledgement or of the next one"
+    } else {
+        "The check"
+    };
+    commands.push((label, command.check.clone()));
     commands
 }
 
@@ -64,6 +89,7 @@ pub(crate) fn page(data: &Data<'_>, command: &CrashCommand) -> String {
                             Some(account) => (failure(run, account)),
                             None => (results(run)),
                         }
+                        @if let Some(tested) = tested_states(run) { p.note { "Ordeal tested " (tested) "." } }
                         @for note in &run.notes { p.note { (note) } }
                         @for untested in &run.not_tested { p.note { "Not tested: " (untested) "." } }
                     }

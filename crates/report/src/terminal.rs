@@ -75,6 +75,9 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
             "  faults: {injected} injected, {acted} with a measured effect"
         )?;
     }
+    if let Some(tested) = crate::program::tested_states(run) {
+        line(out, &format!("  tested: {tested}"))?;
+    }
     for untested in &run.not_tested {
         line(out, &format!("  not tested: {untested}"))?;
     }
@@ -141,11 +144,22 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
 
         let mut shown = Vec::from_iter(own.iter().map(|(_, incident)| *incident));
         shown.extend(further_states(run, verdict, &shown));
+        let mut most = MOST_FAILURES;
+        if run.plan.runs_one_program() {
+            shown.sort_by_key(|incident| {
+                incident.crash_state.as_ref().map(|state| state.severity())
+            });
+            most = shown.len();
+        }
+
         let mut copies: Vec<FailedCopy<'_>> = Vec::new();
-        for (position, incident) in shown.iter().take(MOST_FAILURES).enumerate() {
+        for (position, incident) in shown.iter().take(most).enumerate() {
             if let Some(copy) = FailedCopy::of(incident) {
                 let mut earlier = copies.iter();
                 match earlier.find_map(|earlier| copy.files_with_cause_of(*earlier)) {
+                    None if position >= MOST_FAILURES => {
+                        lines.extend(of_copy_in_short(copy, folder))
+                    }
                     Some(files) => lines.extend(of_copy_with_like_cause(copy, &files, folder)),
                     None => lines.extend(of_copy(copy, position == 0, folder)),
                 }
@@ -157,8 +171,8 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
                 lines.extend(details(&accounts::of(run, incident)));
             }
         }
-        if !copies.is_empty() && shown.len() > MOST_FAILURES {
-            let more = crate::units::counted(shown.len() - MOST_FAILURES, "more failure");
+        if !copies.is_empty() && shown.len() > most {
+            let more = crate::units::counted(shown.len() - most, "more failure");
             lines.push(format!("the report has {more}"));
         }
         for text in lines {
@@ -221,6 +235,7 @@ fn heading(verdict: &Verdict, shown: Option<&Incident>) -> (String, Vec<String>)
 /// Returns the lines of a failed crash state. The first failure of a check has its heading beside the check's name.
 fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
     let mut lines = Vec::from(crash_state::terminal::facts(copy));
+    lines.extend(crash_state::terminal::difference(copy.state));
     lines.extend(crash_state::terminal::calls(copy.state));
     let command = crash_state::replay_command(copy.state, folder);
     lines.extend(command.map(|command| format!("replay: {command}")));
@@ -231,6 +246,18 @@ fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
     let heading = format!("also, {}", crash_state::terminal::heading(copy));
     let indented = lines.iter().map(|line| format!("  {line}"));
     [heading].into_iter().chain(indented).collect()
+}
+
+/// Returns the lines of a failed crash state without its calls, which the report has.
+fn of_copy_in_short(copy: FailedCopy<'_>, folder: &Path) -> Vec<String> {
+    let [_, result] = crash_state::terminal::facts(copy);
+    let mut lines = vec![
+        format!("also, {}", crash_state::terminal::heading(copy)),
+        format!("  {result}"),
+    ];
+    let command = crash_state::replay_command(copy.state, folder);
+    lines.extend(command.map(|command| format!("  replay: {command}")));
+    lines
 }
 
 /// Returns the lines of a failed crash state whose cause and calls would only repeat those of an earlier state.

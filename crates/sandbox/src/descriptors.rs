@@ -22,7 +22,7 @@ pub fn raise_limit() {
 
 /// Returns the soft and hard limit for programs under test. These are the user's limits, not the
 /// raised ones.
-pub(crate) fn original_limits() -> Option<(u64, u64)> {
+pub fn original_limits() -> Option<(u64, u64)> {
     *FOUND.get()?
 }
 

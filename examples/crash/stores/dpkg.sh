@@ -32,6 +32,9 @@ verify)
     [ "$state" != "2 installed" ] || fail "version 2 is installed, but /opt/$file is old"
   done
   [ ! -s "$ORDEAL_OUTPUT" ] || [ "$state" = "2 installed" ] || fail "the upgrade is lost: the state is $state"
+  # Ordeal crashes the check too, and a crash during this second upgrade would look like the loss of the first.
+  cp -a . "$TMPDIR/copy"
+  cd "$TMPDIR/copy"
   dpkg_here --install v2.deb
   ;;
 esac

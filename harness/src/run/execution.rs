@@ -21,7 +21,7 @@ use super::phases::ending::PhaseRecords;
 use super::phases::{self, Phases, Testbed};
 use super::progress::Progress;
 use super::stop::{self, Stop};
-use super::{images, log_stamps, panics, upgrade};
+use super::{images, log_stamps, panics, program, upgrade};
 use cluster::Cluster;
 use cluster::disks::Disks;
 use cluster::network::addresses::RunAddresses;
@@ -32,7 +32,7 @@ use databases::{Database, VersionCommand};
 use nemesis::support;
 use records::Lines;
 use records::faults::Capability;
-use records::plan::Plan;
+use records::plan::{CrashCommand, Plan};
 use records::run::inspection;
 use records::run::run_end::{self, RunEnd};
 use records::run::seen::{self, Earlier};
@@ -92,8 +92,12 @@ impl Execution<'_> {
             self.binaries,
             for_clients,
         );
+        if let Some(command) = CrashCommand::of_system(&self.plan.target.system) {
+            let test = program::Test::new(testbed, self.options, &command, temporary)?;
+            return panics::forbid(self.run_program(&test, testbed, &copies)).await;
+        }
         if let Some(state) = &self.options.failed_state {
-            return panics::forbid(copies.replay(state)).await;
+            return panics::forbid(copies.replay(state, None)).await;
         }
 
         let results_disk = free_space::Watch::start(self.folder);
@@ -116,12 +120,7 @@ impl Execution<'_> {
         environment.extend(digests);
         let mut ending = self.ending(testbed, recorded, environment);
 
-        let write = |ending: &mut RunEnd| {
-            ending.files = run_end::sizes(self.folder, self.plan.stimulus.nodes);
-            ending.machine.disk_full_ns =
-                results_disk.full_at().map(|at| nanos(at - cluster.began()));
-            self.write(records::ENDING, ending)
-        };
+        let write = |ending: &mut RunEnd| self.write_ending(ending, &cluster, &results_disk);
         if let Some(sdk) = cluster.sdk() {
             // The user's last checks read the records of the run.
             if let Some(checks) = Checks::of(&cluster, self.plan, self.progress)
@@ -157,6 +156,49 @@ impl Execution<'_> {
             self.write_seen(&cluster)?;
         }
         Ok(())
+    }
+
+    /// Does the run of `ordeal crash`, which has none of the phases of a cluster.
+    async fn run_program(
+        &self,
+        test: &program::Test<'_>,
+        testbed: Testbed<'_>,
+        copies: &Copies<'_>,
+    ) -> Result<(), Error> {
+        if let Some(state) = &self.options.failed_state {
+            let check = &|saved: &Path, at_ns| test.check_saved(saved, at_ns);
+            return copies.replay(state, Some(check)).await;
+        }
+
+        let cluster = testbed.cluster;
+        let results_disk = free_space::Watch::start(self.folder);
+        let build = BuildWatch::start(
+            self.options,
+            &self.binaries.system,
+            &**cluster.deployment(),
+            self.folder,
+        );
+        let course = test.run_once();
+        let build_result = build.finish(self.folder);
+        let course = course?;
+        build_result?;
+
+        let mut ending = test.ending(&course);
+        self.write_ending(&mut ending, cluster, &results_disk)?;
+
+        test.examine(course, copies, &mut ending)?;
+        self.write_ending(&mut ending, cluster, &results_disk)
+    }
+
+    fn write_ending(
+        &self,
+        ending: &mut RunEnd,
+        cluster: &Cluster,
+        results_disk: &free_space::Watch,
+    ) -> Result<(), Error> {
+        ending.files = run_end::sizes(self.folder, self.plan.stimulus.nodes);
+        ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
+        self.write(records::ENDING, ending)
     }
 
     fn needs(&self, capability: Capability) -> bool {
@@ -213,8 +255,9 @@ impl Execution<'_> {
         } = self;
         let disks = self.disks(&addresses)?;
 
-        let is_described = databases::built_in_of(plan).is_none();
-        let sdk = is_described
+        // The checks of a program run in parallel, so their assertions could not be attributed to a state.
+        let has_assertions = databases::built_in_of(plan).is_none() && !plan.runs_one_program();
+        let sdk = has_assertions
             .then(|| Sdk::install(self.folder, plan.stimulus.seed))
             .transpose()?;
 
@@ -264,7 +307,6 @@ impl Execution<'_> {
             .binary
             .as_deref()
             .is_some_and(|binary| !images::is_one(binary))
-            && !plan.runs_one_program()
         {
             let installed = self.database.executable().path;
 

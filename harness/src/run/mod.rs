@@ -24,6 +24,7 @@ pub mod outcome;
 mod pacing;
 mod panics;
 mod phases;
+pub mod program;
 pub mod progress;
 mod python_packages;
 mod readers;

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use sandbox::isolation::Wanted;
 
 use crate::run::FailedState;
+use crate::run::program::ProgramOptions;
 use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
@@ -68,6 +69,8 @@ pub struct RunOptions {
     pub coverage: Option<PathBuf>,
     /// The state on which a replay starts a copy, in place of a test.
     pub failed_state: Option<FailedState>,
+    /// The choices that only `ordeal crash` has.
+    pub program: ProgramOptions,
 }
 
 impl RunOptions {

@@ -33,6 +33,10 @@ pub struct RepeatCommand {
     /// Names of the environment variables that the user added. Their values may be secrets, so the
     /// command leaves them out.
     pub variables: Vec<OsString>,
+    /// Value of `--jobs` of `ordeal crash`.
+    pub jobs: Option<u16>,
+    /// True if `ordeal crash` has had no `--time`. With that flag, it would not go on until each kind is tested.
+    pub omits_time: bool,
 }
 
 impl RepeatCommand {
@@ -42,10 +46,15 @@ impl RepeatCommand {
         if self.replay.is_none()
             && let Some(command) = CrashCommand::of_system(&plan.target.system)
         {
+            let mut limits = String::new();
+            if !self.omits_time {
+                limits += &format!(" --time {}", plan.stimulus.time.as_secs_f64());
+            }
+            limits.extend(self.jobs.map(|jobs| format!(" --jobs {jobs}")));
+
             return format!(
-                "{} crash --time {} --seed {}{}{} {}",
+                "{} crash{limits} --seed {}{}{} {}",
                 program::name(),
-                plan.stimulus.time.as_secs_f64(),
                 plan.stimulus.seed,
                 of_contract(plan),
                 self.others(plan),

@@ -8,7 +8,7 @@ use std::fs::File;
 use std::io::{self, Seek as _, Write as _};
 use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
@@ -19,6 +19,8 @@ use serde::{Deserialize, Serialize};
 use crate::run;
 use crate::run::FailedState;
 use crate::run::options::{OutputOptions, RunOptions};
+use crate::run::program::ProgramOptions;
+use crate::run::program::input::Input;
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
 use crate::run::sought::Sought;
@@ -56,6 +58,10 @@ struct Handed {
     sought: Option<Sought>,
     coverage: Option<OsString>,
     failed_state: Option<FailedState>,
+    jobs: Option<u16>,
+    tests_every_kind: bool,
+    /// Path of the standard input of `ordeal crash`.
+    input: Option<PathBuf>,
     is_verbose: bool,
     /// Name of this program in advice and in commands.
     program: String,
@@ -88,6 +94,9 @@ pub fn start(
         sought: options.sought.clone(),
         coverage: options.coverage.as_ref().map(Into::into),
         failed_state: options.failed_state.clone(),
+        jobs: options.program.jobs,
+        tests_every_kind: options.program.tests_every_kind,
+        input: options.program.input.path(),
         is_verbose: debug_log::is_on(),
         program: program::name().into(),
     };
@@ -149,6 +158,11 @@ pub fn execute() -> Result<RunVerdict, Error> {
         sought: handed.sought,
         coverage: handed.coverage.map(Into::into),
         failed_state: handed.failed_state,
+        program: ProgramOptions {
+            jobs: handed.jobs,
+            tests_every_kind: handed.tests_every_kind,
+            input: Input::open(handed.input.as_deref())?,
+        },
     };
     options.hide_secrets();
     run::run(&options).map(|(verdict, _)| verdict)

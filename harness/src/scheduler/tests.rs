@@ -80,6 +80,7 @@ impl Series for Equal {
             sought: None,
             coverage: None,
             failed_state: None,
+            program: Default::default(),
         };
         Some(options)
     }

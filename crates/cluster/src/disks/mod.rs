@@ -175,6 +175,11 @@ impl Disks {
 }
 
 impl<'a> DiskControl<'a> {
+    /// See [`Disks::syncs`].
+    pub fn syncs(self, node: NodeId) -> Option<Syncs> {
+        self.0.disks.syncs(node)
+    }
+
     /// Returns the control page of the node's preloaded library, which changes its disk.
     pub fn shim(self, node: NodeId) -> &'a Shim {
         &self.0.shims[&node]

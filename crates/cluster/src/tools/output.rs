@@ -13,10 +13,8 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use console::terminal::without_controls;
-use nix::sys::signal::{Signal, killpg};
-use nix::unistd::Pid;
 use records::run::cause::Status;
-use sandbox::process::{Exit, Process, last_lines};
+use sandbox::process::{Exit, last_lines};
 use stdx::sync::lock;
 use tokio::net::unix::pipe;
 
@@ -190,32 +188,6 @@ impl Output {
 
         self.exited(status, is_in_container);
         copied.map(|_| status)
-    }
-
-    /// Runs a command that writes to the pipe. At the time limit it kills the command with its children, and returns `None`. This
-    /// blocks.
-    ///
-    /// # Errors
-    /// The command cannot be started.
-    pub fn wait_within(&mut self, command: Command, limit: Duration) -> io::Result<Option<Exit>> {
-        let process = Process::spawn(command, &self.path)?;
-
-        while self.began.elapsed() < limit {
-            // A command must not wait for its pipe, or much output would make it late.
-            let pause = if self.read().is_empty() {
-                LOOK_EVERY
-            } else {
-                Duration::ZERO
-            };
-            if let Some(exit) = process.wait(pause)? {
-                self.exited(exit.status, false);
-                return Ok(Some(exit));
-            }
-        }
-
-        // The process leads a session of its own, and has not been reaped.
-        killpg(Pid::from_raw(process.pid() as i32), Signal::SIGKILL)?;
-        Ok(None)
     }
 
     /// Notes how the command has ended by itself. A fatal signal fails the run, unless a fault of its node may have caused it.

@@ -60,8 +60,6 @@ pub struct Commands {
     /// What an upgrade or an action has changed in the start of each node.
     changed: Mutex<BTreeMap<NodeId, Changed>>,
     pub(super) redraw: Redraw,
-    /// The value of `--command-timeout`.
-    pub(super) command_limit: Option<std::time::Duration>,
 }
 
 /// Changes of the start of one node.
@@ -109,7 +107,6 @@ impl Commands {
             refused_sysctls: BTreeSet::new(),
             changed: Mutex::default(),
             redraw: Redraw::default(),
-            command_limit: None,
         };
         commands.volumes = (commands.place_volumes(&folder))
             .map_err(|problem| Error::new(exit::DAMAGED, problem))?;
@@ -569,44 +566,15 @@ impl Commands {
 
     fn run_setup(&self, node: NodeId) -> Result<(), Error> {
         for command in &self.described(node).setup {
-            let done = if self.config.crash.is_some() {
-                self.run_setup_of_program(command, node)
-                    .map_err(|problem| format!("the setup {problem}"))
-            } else {
-                self.execute(command, node, Entry::Start)
-                    .map_err(|problem| format!("the setup command of {node} {problem}"))
-            };
-            done.map_err(|text| Error::new(exit::MISSING, text))?;
+            self.execute(command, node, Entry::Start)
+                .map_err(|problem| {
+                    Error::new(
+                        exit::MISSING,
+                        format!("the setup command of {node} {problem}"),
+                    )
+                })?;
         }
         Ok(())
-    }
-
-    /// Runs `--setup` of `ordeal crash`. An error is a clause without the shell's command line, which the user has not written.
-    fn run_setup_of_program(&self, command: &[String], node: NodeId) -> Result<(), String> {
-        let limit = self.command_limit.unwrap_or(super::crash::ENDS_WITHIN);
-        let filled = self.tool(&command[0], &command[1..], node, Entry::Start);
-        let tool = Tool {
-            name: "the setup".into(),
-            node: Some(node),
-        };
-
-        let cannot_start = |error| format!("cannot start: {error}");
-        let mut output = Output::with_pipe(self.addresses.tools(), tool).map_err(cannot_start)?;
-        let Some(exit) = output.wait_within(filled, limit).map_err(cannot_start)? else {
-            return Err(format!(
-                "did not end within {} and was killed: correct --setup, or give it more time with --command-timeout",
-                humantime::format_duration(limit)
-            ));
-        };
-        if exit.status.success() {
-            return Ok(());
-        }
-
-        let status = exit.status_only();
-        Err(match output.finish().last_lines(LINES).join("; ") {
-            last if last.is_empty() => format!("{status}, and printed nothing: correct --setup"),
-            last => format!("{status}: {last}"),
-        })
     }
 
     /// Returns the place where episodes share the result of a node's setup. `None` if they do not.

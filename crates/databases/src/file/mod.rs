@@ -11,7 +11,7 @@ pub mod compose;
 mod compose_secrets;
 mod config;
 mod containers;
-mod crash;
+pub mod crash;
 mod discovery;
 mod driver;
 mod flags;
@@ -639,7 +639,6 @@ impl Deployer for Described {
             plan.revealed_node_flags(),
         )?;
         commands.redraw = redraw::Redraw::new(&commands.config.vary, &plan.stimulus);
-        commands.command_limit = plan.limits().command;
         commands.try_kernel_settings()?;
         let commands = Arc::new(commands);
         let suite = suite::OwnSuite::new(&self.file, commands.clone(), &templates)?;

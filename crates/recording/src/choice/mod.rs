@@ -41,6 +41,12 @@ const SECOND_CRASH_EVERY: usize = 4;
 /// Most copies whose crash points wait in one series. Each such copy keeps its recording alive.
 const MOST_WAITING_COPIES: usize = 2;
 
+/// The same for the checks of `ordeal crash`, whose recordings are small and whose states are cheap.
+const MOST_WAITING_CHECKS: usize = 16;
+
+/// Most kinds of second crashes. Each copy may give its temporary files other names.
+const MOST_KINDS_OF_COPIES: usize = 500;
+
 /// Decides by its path whether a file keeps its unsynced changes.
 pub type Spares = Box<dyn Fn(&Path) -> bool + Send + Sync>;
 
@@ -75,6 +81,25 @@ pub struct Candidate<T> {
     pub is_suspicious: bool,
     series: usize,
     identity: Identity,
+}
+
+/// The states that may have a turn.
+#[derive(Clone, Copy, Debug)]
+pub struct Wanted {
+    /// True for only the first state of each series whose kind no earlier run has tested.
+    pub only_new: bool,
+    /// False for only the states of the run's own timeline.
+    pub second_crashes: bool,
+}
+
+/// The result of one turn.
+pub enum Turn<T> {
+    /// This state needs a test.
+    State(Box<Candidate<T>>),
+    /// The points of this turn have only states that were tested before, or that cannot be simulated.
+    Skipped,
+    /// No wanted state is left.
+    Over,
 }
 
 /// All that decides the result of a state.
@@ -160,6 +185,8 @@ struct KindState {
     /// Lower for a kind that goes first among those with the same rank.
     rarity: usize,
     is_of_copy: bool,
+    /// True once one of its points has given a state, whose result may still be missing.
+    has_had_state: bool,
     is_tested: bool,
     was_tested_earlier: bool,
 }
@@ -217,11 +244,20 @@ impl<T: Clone> Choice<T> {
         let source = self.sources;
         self.sources += 1;
 
+        let is_of_check = timeline.is_of_copy() && timeline.is_of_program();
+        if is_of_check {
+            // The check has passed on the files with which it began.
+            let files = timeline.first_image().fingerprint(&timeline.store().first);
+            self.passed.insert((source, files), u32::MAX);
+        }
+
         let kinds = points::kinds(timeline);
         let first_tears = first_tears(&kinds);
         for mut kind in kinds {
             if !timeline.is_of_copy() {
                 self.coverage.points += kind.points;
+            } else if !self.has_room_for(&kind) {
+                continue;
             }
             let mut lists: Vec<_> = std::mem::take(&mut kind.by_survivors).into_iter().collect();
             lists.retain(|(survivors, _)| self.rules.allow(*survivors));
@@ -248,7 +284,7 @@ impl<T: Clone> Choice<T> {
                         source,
                         next: self.draw() as usize % points.len(),
                         stride: stride(points.len()),
-                        left: if timeline.is_of_copy() {
+                        left: if timeline.is_of_copy() && !is_of_check {
                             1
                         } else {
                             points.len()
@@ -257,12 +293,28 @@ impl<T: Clone> Choice<T> {
                     };
                     self.series[number].waiting.push_back(spread);
                 }
-                if timeline.is_of_copy() && self.series[number].waiting.len() > MOST_WAITING_COPIES
+
+                let waiting = &mut self.series[number].waiting;
+                if is_of_check && waiting.len() > MOST_WAITING_CHECKS {
+                    // The earliest first crash has the fewest acknowledgements to lose.
+                    let earliest =
+                        (0..waiting.len()).min_by_key(|at| waiting[*at].timeline.positions().start);
+                    waiting.remove(earliest.unwrap_or(0));
+                } else if !is_of_check
+                    && timeline.is_of_copy()
+                    && waiting.len() > MOST_WAITING_COPIES
                 {
-                    self.series[number].waiting.pop_front();
+                    waiting.pop_front();
                 }
             }
         }
+    }
+
+    /// Returns false for a further kind of second crash, if there are too many.
+    fn has_room_for(&self, kind: &Kind) -> bool {
+        let mut of_copies = self.kinds.iter().filter(|known| known.is_of_copy);
+        of_copies.clone().count() < MOST_KINDS_OF_COPIES
+            || of_copies.any(|known| known.name == kind.name)
     }
 
     fn series_of(&mut self, kind: &Kind, survivors: Survivors, is_of_copy: bool) -> usize {
@@ -283,6 +335,7 @@ impl<T: Clone> Choice<T> {
                 name: kind.name.clone(),
                 rarity,
                 is_of_copy,
+                has_had_state: false,
                 is_tested: false,
                 was_tested_earlier: earlier_tries > 0,
             });
@@ -315,42 +368,71 @@ impl<T: Clone> Choice<T> {
 
     /// Returns the next state. With `only_new`, it is the first of a series whose kind no earlier run has tested.
     pub fn next(&mut self, only_new: bool) -> Option<Candidate<T>> {
+        let wanted = Wanted {
+            only_new,
+            second_crashes: true,
+        };
         loop {
-            let waiting = (0..self.series.len()).filter(|number| {
-                !self.series[*number].waiting.is_empty() && (!only_new || self.is_new(*number))
-            });
-            let is_turn_of_tear = (self.turns + 1).is_multiple_of(TEAR_EVERY);
-            let is_turn_of_copy = self.turns % SECOND_CRASH_EVERY == 1;
-            let is_turn_of_first_start = self.turns % FIRST_START_EVERY == 2;
-            let number = waiting.min_by_key(|number| {
-                let series = &self.series[*number];
-                let kind = &self.kinds[series.kind];
-                if is_turn_of_tear && series.is_first_tear && self.is_new(*number) {
-                    // The most frequent kind comes first, because the file that it writes is usually the log.
-                    return (Priority::FirstTear, 0, usize::MAX - kind.rarity);
-                }
-                if is_turn_of_first_start
-                    && series.survivors == Survivors::Everything
-                    && kind.name.starts_with(points::FIRST_START)
-                    && self.is_new(*number)
-                {
-                    return (Priority::FirstStart, series.rank, kind.rarity);
-                }
-                if kind.is_of_copy && !is_turn_of_copy {
-                    return (Priority::Spare, series.rank, kind.rarity);
-                }
-                (Priority::ByRank, series.rank, kind.rarity)
-            })?;
-
-            let candidate = (0..MOST_SKIPS).find_map(|_| self.take_point(number));
-            let series = &mut self.series[number];
-            series.rank += 2;
-            series.has_begun = true;
-            if candidate.is_some() {
-                self.turns += 1;
-                return candidate;
+            match self.turn(wanted) {
+                Turn::State(candidate) => return Some(*candidate),
+                Turn::Skipped => {}
+                Turn::Over => return None,
             }
         }
+    }
+
+    /// Gives one series its turn. Unlike [`Choice::next`], this looks at only a few points, so the caller can keep a deadline.
+    pub fn turn(&mut self, wanted: Wanted) -> Turn<T> {
+        let waiting = (0..self.series.len()).filter(|number| self.is_wanted(*number, wanted));
+        let is_turn_of_tear = (self.turns + 1).is_multiple_of(TEAR_EVERY);
+        let is_turn_of_copy = self.turns % SECOND_CRASH_EVERY == 1;
+        let is_turn_of_first_start = self.turns % FIRST_START_EVERY == 2;
+        let number = waiting.min_by_key(|number| {
+            let series = &self.series[*number];
+            let kind = &self.kinds[series.kind];
+            if is_turn_of_tear && series.is_first_tear && self.is_new(*number) {
+                // The most frequent kind comes first, because the file that it writes is usually the log.
+                return (Priority::FirstTear, 0, usize::MAX - kind.rarity);
+            }
+            if is_turn_of_first_start
+                && series.survivors == Survivors::Everything
+                && kind.name.starts_with(points::FIRST_START)
+                && self.is_new(*number)
+            {
+                return (Priority::FirstStart, series.rank, kind.rarity);
+            }
+            if kind.is_of_copy && !is_turn_of_copy {
+                return (Priority::Spare, series.rank, kind.rarity);
+            }
+            (Priority::ByRank, series.rank, kind.rarity)
+        });
+        let Some(number) = number else {
+            return Turn::Over;
+        };
+
+        let candidate = (0..MOST_SKIPS).find_map(|_| self.take_point(number));
+        let series = &mut self.series[number];
+        series.rank += 2;
+        series.has_begun = true;
+
+        let Some(candidate) = candidate else {
+            return Turn::Skipped;
+        };
+        self.turns += 1;
+        Turn::State(Box::new(candidate))
+    }
+
+    fn is_wanted(&self, number: usize, wanted: Wanted) -> bool {
+        let series = &self.series[number];
+        let Some(spread) = series.waiting.front() else {
+            return false;
+        };
+        let kind = &self.kinds[series.kind];
+
+        // A program is valid only if each kind has had a state, and the first turn of a series may have found none.
+        let is_missing = !kind.has_had_state && !kind.is_of_copy && spread.timeline.is_of_program();
+        (wanted.second_crashes || !kind.is_of_copy)
+            && (!wanted.only_new || is_missing || self.is_new(number))
     }
 
     /// Returns true if `next(true)` may have a state.
@@ -384,6 +466,7 @@ impl<T: Clone> Choice<T> {
         }
 
         let crashed = self.crash(&timeline, &point, survivors, random)?;
+        self.kinds[kind].has_had_state = true;
         let identity = Identity {
             source,
             files: crashed.after.image.fingerprint(&timeline.store().first),
@@ -418,14 +501,6 @@ impl<T: Clone> Choice<T> {
         survivors: Survivors,
         random: u64,
     ) -> Option<Crashed> {
-        let model = timeline.model_at(point.position);
-        let chooser = Chooser {
-            model: &model,
-            point,
-            rules: &self.rules,
-        };
-        let losses = chooser.losses(survivors, random);
-
         let is_kill = survivors == Survivors::Everything && timeline.can_kill_at(point.position);
         if survivors == Survivors::Everything && !is_kill && !timeline.is_of_copy() {
             if timeline.has_command_at(point.position) {
@@ -435,15 +510,27 @@ impl<T: Clone> Choice<T> {
             }
         }
 
+        if !is_kill && !self.rules.has_power_losses {
+            return None;
+        }
+
+        let model = timeline.model_at(point.position);
+        let chooser = Chooser {
+            model: &model,
+            point,
+            rules: &self.rules,
+        };
+        let losses = chooser.losses(survivors, random);
+
         // The only loss may be that of pages whose sync has failed.
         let may_be_whole = matches!(survivors, Survivors::Everything | Survivors::Nothing);
-        let is_possible = self.rules.has_power_losses && (may_be_whole || !losses.is_empty());
+        let is_possible = may_be_whole || !losses.is_empty();
         let state = State {
             position: point.position,
             event: point.event,
             losses: (!is_kill).then_some(losses),
         };
-        (is_kill || is_possible).then(|| Crashed::new(model, state))
+        is_possible.then(|| timeline.crash_model(model, state))
     }
 
     fn note_tested(&mut self, candidate: &Candidate<T>) {

@@ -178,7 +178,11 @@ impl Search<'_> {
                 self.numbers.clear();
                 self.steps.fill_with(Steps::default);
             }
-            Mark::Ready | Mark::CommandBegins | Mark::CommandEnds | Mark::LastCrashPoint => {}
+            Mark::Ready
+            | Mark::CommandBegins
+            | Mark::CommandEnds
+            | Mark::LastCrashPoint
+            | Mark::UnfinishedLine => {}
         }
     }
 
@@ -253,6 +257,10 @@ impl Search<'_> {
         file: Option<FileId>,
         outcome: SyncOutcome,
     ) {
+        if file.is_some_and(|file| self.timeline.is_scratch_file(file, &self.model.image)) {
+            return;
+        }
+
         let steps = &mut self.steps[disk];
         steps.held.take_if(|held| held.point.file == file);
         self.release(disk);
@@ -285,6 +293,9 @@ impl Search<'_> {
         let Some((step, occasion)) = step else {
             return;
         };
+        if self.timeline.is_scratch(change, &self.model.image) {
+            return;
+        }
         self.release(disk);
 
         let size = match change {

@@ -116,12 +116,25 @@ impl Image {
         .collect()
     }
 
-    /// Returns the last path that a file had on its disk. It is empty for the top directory.
+    /// Returns the last path that a file had in the data directory. It is empty for that directory itself.
     pub(crate) fn path(&self, file: FileId, first: &FirstFiles) -> PathBuf {
-        let outermost_first = self.ancestors(file, first).into_iter().rev();
-        outermost_first
-            .filter_map(|part| Some(&*self.last_name(part, first)?.name))
-            .collect()
+        let ancestors = self.ancestors(file, first);
+        let outermost_first = ancestors.iter().rev();
+        let on_disk = outermost_first
+            .filter_map(|part| Some(&*self.last_name(*part, first)?.name))
+            .collect();
+        first.shown(ancestors[ancestors.len() - 1], on_disk)
+    }
+
+    /// Returns true if a file is one of these directories, or was last below one of them.
+    pub(crate) fn is_within(
+        &self,
+        file: FileId,
+        directories: &[FileId],
+        first: &FirstFiles,
+    ) -> bool {
+        let ancestors = self.ancestors(file, first);
+        ancestors.iter().any(|above| directories.contains(above))
     }
 
     pub(crate) fn path_of(&self, name: &Name, first: &FirstFiles) -> PathBuf {

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use sandbox_types::disk::DiskModel;
 
@@ -25,6 +26,8 @@ pub(crate) struct Entry {
     pub(crate) at_ns: u64,
     /// The changed names, each with the file to which it led before.
     pub(crate) undo: Vec<(Name, Option<FileId>)>,
+    /// The directories of those names, each with its time of modification before the change.
+    pub(crate) times_before: Vec<(FileId, Option<SystemTime>)>,
     /// The file whose length has changed.
     pub(crate) resized: Option<FileId>,
     /// ext4 writes this file's data from before this position, and only then commits the entry.
@@ -39,6 +42,7 @@ impl Entry {
             position,
             at_ns,
             undo: Vec::new(),
+            times_before: Vec::new(),
             resized: None,
             flushed: None,
             needs: Vec::new(),

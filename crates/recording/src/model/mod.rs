@@ -45,6 +45,8 @@ pub(crate) struct Model {
     /// The running disk does not have the entries before this position in its journal, so it records no commit for them.
     pub(crate) tracked_from: Position,
     aged_ns: u64,
+    /// The time of modification that the present event gives its files.
+    modified: SystemTime,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -57,6 +59,7 @@ impl Model {
     pub(crate) fn new(store: Arc<Store>) -> Model {
         Model {
             disks: vec![DiskState::default(); store.nodes],
+            modified: store.began,
             store,
             position: 0,
             now_ns: 0,
@@ -67,9 +70,28 @@ impl Model {
         }
     }
 
+    /// Returns the number of extents and unsynced changes. A copy of the model needs its own, once the original has changed.
+    pub(crate) fn own_parts(&self) -> usize {
+        let files = self.image.files.values();
+        let extents = files.map(|file| file.content.extents().saturating_sub(1));
+
+        let unsynced = self.disks.iter().flat_map(|disk| disk.files.values());
+        let changes = unsynced.map(|file| file.changes.len().saturating_sub(2));
+        extents.chain(changes).sum()
+    }
+
+    /// Returns the number of names, files and entries of journals. A copy of the model needs only a pointer to each.
+    pub(crate) fn shared_parts(&self) -> usize {
+        let entries: usize = self.disks.iter().map(|disk| disk.journal.0.len()).sum();
+        self.image.names.len() + self.image.files.len() + entries
+    }
+
     /// Applies the event at the model's position.
     pub(crate) fn apply(&mut self, event: &Event) {
         self.now_ns = event.at_ns;
+        self.modified = event
+            .modified
+            .unwrap_or_else(|| self.store.began + Duration::from_nanos(event.at_ns));
         if self.now_ns > self.aged_ns + AGE_EVERY_NS {
             self.age();
         }
@@ -165,6 +187,10 @@ impl Model {
         for (name, file) in assignments {
             let before = self.image.assign(name, *file, first);
             entry.undo.push(((*name).clone(), before));
+
+            let directory = self.image.file_mut(name.directory, first);
+            let modified = directory.modified.replace(self.modified);
+            entry.times_before.push((name.directory, modified));
         }
 
         if self.store.model == DiskModel::Posix {
@@ -201,9 +227,7 @@ impl Model {
         source: Option<crate::content::Source>,
     ) {
         let image = self.image.file_mut(file, &self.store.first);
-        let modified = image
-            .modified
-            .replace(self.store.began + Duration::from_nanos(self.now_ns));
+        let modified = image.modified.replace(self.modified);
         let old_length = image.content.length();
         let before = Arc::new(image.content.slice(bytes));
         image.content.write(bytes.clone(), source);
@@ -225,9 +249,7 @@ impl Model {
 
     fn resize(&mut self, disk: usize, file: FileId, to: u64) {
         let image = self.image.file_mut(file, &self.store.first);
-        let modified = image
-            .modified
-            .replace(self.store.began + Duration::from_nanos(self.now_ns));
+        let modified = image.modified.replace(self.modified);
         let from = image.content.length();
         let before = Arc::new(image.content.slice(&(to..from)));
         image.content.resize(to);
@@ -303,13 +325,17 @@ impl Model {
 
     fn commit(&mut self, disk: usize, is_chosen: impl Fn(&Entry) -> bool) {
         let state = &mut self.disks[disk];
+
+        // The last length of a file replaces its earlier ones, and each of those would cost a pass over its changes.
+        let mut last_resizes = BTreeMap::new();
         for entry in state.journal.commit(self.store.model, is_chosen) {
-            if let Some(file) = entry.resized {
-                state.update(file, |unsynced| unsynced.commit_length(entry.position));
-            }
+            last_resizes.extend(entry.resized.map(|file| (file, entry.position)));
             if let Some((file, until)) = entry.flushed {
                 state.update(file, |unsynced| unsynced.make_durable_before(until));
             }
+        }
+        for (file, position) in last_resizes {
+            state.update(file, |unsynced| unsynced.commit_length(position));
         }
     }
 

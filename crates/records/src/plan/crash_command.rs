@@ -15,8 +15,30 @@ pub struct CrashCommand {
     pub setup: Option<String>,
     /// Shell command that judges the files.
     pub check: String,
+    pub judging: Judging,
     pub program: String,
     pub arguments: Vec<String>,
+}
+
+/// How the command [`CrashCommand::check`] judges the files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Judging {
+    /// By its exit code.
+    ExitCode,
+    /// The same, but it may rightly pass on wrecked files.
+    Lenient,
+    /// By its output, which must be one that it gives without a crash.
+    Dump,
+}
+
+impl Judging {
+    /// Returns the flag that gives the command.
+    pub fn flag(self) -> &'static str {
+        match self {
+            Judging::ExitCode | Judging::Lenient => "--check",
+            Judging::Dump => "--dump",
+        }
+    }
 }
 
 impl CrashCommand {
@@ -32,12 +54,19 @@ impl CrashCommand {
             ["--setup", setup, rest @ ..] => (Some(*setup), rest),
             rest => (None, rest),
         };
-        let ["--check", check, "--", program, arguments @ ..] = rest else {
+        let (judging, rest) = match rest {
+            ["--check", rest @ ..] => (Judging::ExitCode, rest),
+            ["--lenient", "--check", rest @ ..] => (Judging::Lenient, rest),
+            ["--dump", rest @ ..] => (Judging::Dump, rest),
+            _ => return None,
+        };
+        let [check, "--", program, arguments @ ..] = rest else {
             return None;
         };
         Some(CrashCommand {
             setup: setup.map(String::from),
             check: (*check).into(),
+            judging,
             program: (*program).into(),
             arguments: arguments.iter().map(ToString::to_string).collect(),
         })
@@ -63,7 +92,11 @@ impl CrashCommand {
         }
 
         let check = quoted_for_sh(self.check.as_ref());
-        format!("{flags}--check {check} -- {}", self.program_line())
+        if self.judging == Judging::Lenient {
+            flags += "--lenient ";
+        }
+        let flag = self.judging.flag();
+        format!("{flags}{flag} {check} -- {}", self.program_line())
     }
 }
 
@@ -77,10 +110,15 @@ impl fmt::Display for CrashCommand {
 #[test]
 fn the_name_of_the_system_keeps_every_word() {
     for text in ["", "--", "--check", "it's \"a\" $b\n# \\c `d`", "é:x"] {
-        for setup in [None, Some(text.to_owned())] {
+        for (setup, judging) in [
+            (None, Judging::ExitCode),
+            (None, Judging::Dump),
+            (Some(text.to_owned()), Judging::Lenient),
+        ] {
             let command = CrashCommand {
                 setup,
                 check: text.into(),
+                judging,
                 program: "./load".into(),
                 arguments: vec![text.into(), "100".into()],
             };

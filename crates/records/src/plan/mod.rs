@@ -33,7 +33,7 @@ use stored::StoredPlan;
 
 pub use crate::plan::fault_spec::FaultSpec;
 pub use contract::{Contract, CrashModel};
-pub use crash_command::CrashCommand;
+pub use crash_command::{CrashCommand, Judging};
 pub use limits::TimeLimits;
 pub use stimulus::{
     Cadence, FaultPlan, MOST_KEYS, MaxDown, MilderCrashes, ScheduledFault, Spared, Stimulus,

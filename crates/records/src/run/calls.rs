@@ -6,7 +6,7 @@ use checker::Valid;
 use serde::{Deserialize, Serialize};
 
 use console::program::quoted;
-pub use sandbox_types::disk::crash::{OUTPUT, PROGRAM};
+pub use sandbox_types::disk::crash::{DATA, HOME, OUTPUT, PROGRAM, TEMPORARY};
 use stdx::word::{Word as _, word_enum};
 
 /// Workload of a run in which no client works beside the commands.
@@ -19,6 +19,10 @@ pub const SCRIPTS: &str = "scripts";
 pub const HOST: &str = "commands";
 /// Name of the command of `ordeal crash` that judges the files of [`PROGRAM`].
 pub const CHECK: &str = "the check";
+/// The end of a call of [`CHECK`] whose output differs from what `--dump` has printed without a crash.
+pub const WRONG_DATA: &str = "printed wrong data";
+/// Names of the files beside [`OUTPUT`] in a failed state of `--dump`: the output at the last acknowledgement, and at the next one.
+pub const LEGAL_DUMPS: [&str; 2] = ["acknowledged.dump", "next.dump"];
 /// Largest number of parallel drivers.
 pub const MOST_AT_ONCE: u8 = 64;
 /// Time limit of a command or a check, unless the file sets one. Final checks often retry for three minutes before they fail.
@@ -87,6 +91,10 @@ pub fn is_call(verb: &str) -> bool {
 
 /// Returns the name of the command in the words for the end of a call, such as `the check exited with 1`.
 pub fn command_in(ending: &str) -> &str {
+    if ending.starts_with(&format!("{CHECK} printed ")) {
+        return CHECK;
+    }
+
     let mut marks = [" exited with ", " killed by "].into_iter();
     let name = marks.find_map(|mark| ending.split_once(mark));
     name.map_or(ending, |(name, _)| name)

@@ -159,6 +159,9 @@ pub struct Recorded {
     /// True if the crash comes during the first start or loses its changes, and no write was acknowledged before it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_nothing_at_stake: bool,
+    /// For `--dump`: the lines in which the state's output differs from that at the last acknowledgement, each after `-` or `+`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub difference: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -213,6 +216,12 @@ impl CrashState {
         first.into_iter().chain([self])
     }
 
+    /// Returns how much it takes to reach the state: the harshest of its crashes, and then their number.
+    pub fn severity(&self) -> (Option<Crash>, usize) {
+        let harshest = self.crashes().map(|state| state.crash).max();
+        (harshest, self.crashes().count())
+    }
+
     /// Returns true for a state of `ordeal crash`.
     pub fn is_of_program(&self) -> bool {
         self.recorded.as_ref().is_some_and(|it| it.is_of_program)
@@ -227,6 +236,11 @@ impl CrashState {
     /// Returns the last calls before the crash.
     pub fn calls(&self) -> &[CrashCall] {
         self.recorded.as_ref().map_or(&[], |it| &it.calls)
+    }
+
+    /// Returns the lines in which its dump is wrong.
+    pub fn difference(&self) -> &[String] {
+        self.recorded.as_ref().map_or(&[], |it| &it.difference)
     }
 
     /// Returns the cause that copies on similar states have proved.

@@ -1,19 +1,28 @@
 //! Tells the maintainers of a database about a failed crash state, and how to see the failure on its files.
 
 use crate::bug_report::paragraphs;
-use crate::crash_state::{FailedCopy, LAST_CALLS, call_rows, crashes, has_cause};
+use crate::crash_state::{DIFFERENCE, FailedCopy, LAST_CALLS, call_rows, crashes, has_cause};
 use crate::story::capitalized;
 use console::markdown::{block, cell, code};
 use records::run::crash_states::{self, CrashState};
 
 /// Returns the crash, and what the copy showed.
 pub(super) fn opening(copy: FailedCopy<'_>) -> String {
-    format!(
+    let mut text = format!(
         "**Simulated crash:** {}. {}\n\n**Found:** {}\n",
         cell(&capitalized(&crashes(copy.state))),
         copy.method(),
         cell(&copy.result())
-    )
+    );
+
+    let difference = copy.state.difference();
+    if !difference.is_empty() {
+        text += &format!(
+            "\n{DIFFERENCE}:\n\n{}",
+            block("diff", &difference.join("\n"))
+        );
+    }
+    text
 }
 
 /// Returns the cause of a state's failure, or says that it is unknown.

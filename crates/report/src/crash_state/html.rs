@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::{Coverage, FailedCopy, LAST_CALLS, call_rows, cause, crashes, has_cause};
+use super::{Coverage, DIFFERENCE, FailedCopy, LAST_CALLS, call_rows, cause, crashes, has_cause};
 use crate::html::Table;
 use crate::story::{capitalized, to_copy};
 use records::run::crash_states::CrashState;
@@ -16,7 +16,13 @@ pub(crate) fn opening(copy: FailedCopy<'_>, proven: Option<(&str, Markup)>) -> M
             dt { "Simulated crash" }
             dd { (capitalized(&crashes(copy.state))) "." }
             dt { "Result" }
-            dd { (copy.result()) }
+            dd {
+                (copy.result())
+                @if !copy.state.difference().is_empty() {
+                    " " (DIFFERENCE) ":"
+                    blockquote { pre { (copy.state.difference().join("\n")) } }
+                }
+            }
             @if is_proven || proven.is_none() {
                 dt.proven[is_proven] { "Cause" }
                 dd { (capitalized(&cause(copy.state))) }

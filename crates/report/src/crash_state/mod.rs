@@ -20,6 +20,9 @@ use records::run::crash_states::{Crash, CrashState, CrashStatesFile, RECORDS};
 pub(crate) const LAST_CALLS: &str =
     "The last calls before the crash, and whether each call survived the crash";
 
+/// Caption of the lines in which a dump is wrong.
+pub(crate) const DIFFERENCE: &str = "The difference from the dump at the last acknowledgement";
+
 /// The beginning of the note that may end the summary of a check `crash-states` that has passed.
 const FIRST_START: &str = "A note on the first start";
 

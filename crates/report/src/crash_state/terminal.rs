@@ -1,6 +1,6 @@
 //! A failed crash state as lines for the terminal.
 
-use super::{FailedCopy, call_rows, cause, crashes};
+use super::{DIFFERENCE, FailedCopy, call_rows, cause, crashes};
 use records::run::crash_states::CrashState;
 
 /// Returns the first line: what has failed, and why.
@@ -19,6 +19,15 @@ pub(crate) fn facts(copy: FailedCopy<'_>) -> [String; 2] {
         format!("crash: {}", crashes(copy.state)),
         format!("{label}: {}", copy.evidence()),
     ]
+}
+
+/// Returns the lines in which the dump of a state is wrong, below a caption. Empty for any other failure.
+pub(crate) fn difference(state: &CrashState) -> Vec<String> {
+    let mut lines = Vec::from_iter(state.difference().iter().map(|line| format!("  {line}")));
+    if !lines.is_empty() {
+        lines.insert(0, format!("{}:", DIFFERENCE.to_lowercase()));
+    }
+    lines
 }
 
 /// Returns the last calls in columns, below a caption. Empty for a state without calls.

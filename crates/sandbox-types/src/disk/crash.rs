@@ -17,6 +17,12 @@ const MOST_NAMED: usize = 3;
 pub const PROGRAM: &str = "the program";
 /// Name of the file in the working directory that gets the standard output of the program of `ordeal crash`.
 pub const OUTPUT: &str = "output";
+/// Name of the directory on the disk of `ordeal crash` in which its commands run.
+pub const DATA: &str = "data";
+/// Name of their `$HOME` on that disk.
+pub const HOME: &str = "home";
+/// Name of their `$TMPDIR` on that disk.
+pub const TEMPORARY: &str = "tmp";
 
 /// Kind of a call in a recording.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,6 +5,7 @@
 //! edit waits until it has dropped everything.
 
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use super::tree::{Id, ROOT};
@@ -25,6 +26,8 @@ pub(super) struct Cache {
     all: Expiry,
     top: Expiry,
     top_calls: Mutex<Option<Calls>>,
+    /// True if the disk never loses power, and nobody waits for the top directory.
+    pub(super) keeps_top: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -51,7 +54,7 @@ impl Expiry {
 impl Cache {
     /// Returns how long the kernel may keep the attributes of a file, and the names in it if it is a directory.
     pub(super) fn grant(&self, id: Id) -> Duration {
-        if id != ROOT {
+        if id != ROOT || self.keeps_top.load(Relaxed) {
             self.all.extend(KEPT);
             return KEPT;
         }

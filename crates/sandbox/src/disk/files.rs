@@ -36,7 +36,7 @@ use super::sessions::Sessions;
 use super::shared::Share;
 use super::steps::{DiskCall, Learned};
 use super::trap::{Passage, Trap};
-use super::tree::{Id, Name, Tree, kept_beside};
+use super::tree::{Id, Name, ROOT, Tree, kept_beside};
 use super::unsynced::{Unsynced, WHOLE};
 use super::values::Values;
 use crate::util::sync::lock;
@@ -322,7 +322,7 @@ impl Files {
         let result = unsynced.write(&opened.file, offset, data, Instant::now());
         match self.recorded.get() {
             Some(recorded) if result.is_ok() => {
-                recorded.write(opened.inode, offset, data, is_mapped)
+                recorded.write(&opened.file, opened.inode, offset, data, is_mapped)
             }
             Some(recorded) => recorded.lose_track(),
             None => {}
@@ -612,7 +612,11 @@ impl Files {
             let old_length = opened.file.metadata()?.len();
             let length = unsynced.allocate(&opened.file, flags, range.clone(), Instant::now())?;
             if flags.intersects(zeroes) {
-                recorded.punch(opened.inode, range.start..range.end.min(old_length));
+                recorded.punch(
+                    &opened.file,
+                    opened.inode,
+                    range.start..range.end.min(old_length),
+                );
             }
             Ok(length)
         })?;
@@ -726,6 +730,26 @@ impl Files {
 
         self.cache.wait_for_top();
         result
+    }
+
+    /// Forgets all files, and lets the kernel forget them at once. No program may use the disk.
+    pub(super) fn forget_all(&self) -> io::Result<()> {
+        self.close_all(None);
+        let top = {
+            let (_no_writes, mut names) = self.stop();
+            let top = names.tree.names_in_root();
+            names.clear();
+            top
+        };
+        *lock(&self.calls) = CallLog::default();
+        self.sessions.clear();
+
+        // The kernel drops all that is below these names. It may wait for a lookup, so no lock is held.
+        let kernel = self.kernel.get().ok_or(io::ErrorKind::NotConnected)?;
+        for name in top {
+            kernel.inval_entry(INodeNo(ROOT), &name)?;
+        }
+        kernel.inval_inode(INodeNo(ROOT), 0, 0)
     }
 
     /// Takes what is not synced. The node must have ended.

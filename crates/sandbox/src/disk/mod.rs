@@ -319,6 +319,16 @@ impl Disk {
         self.files.start_over(change)
     }
 
+    /// Forgets all files, so that the caller can change them [below](Disk::below) the mount. Unlike [`Disk::start_over`], this
+    /// does not wait for the kernel's cache. No program may use the disk, and the disk must never lose power afterwards.
+    ///
+    /// # Errors
+    /// The kernel does not take the notice.
+    pub fn forget_files(&self) -> io::Result<()> {
+        self.files.cache.keeps_top.store(true, Relaxed);
+        self.files.forget_all()
+    }
+
     /// Takes what was not synced, as a power loss does. The node must have ended. `seed` decides which
     /// pages are lost, if not all of them are.
     ///

@@ -1,8 +1,9 @@
 //! Passes the calls of a disk on to a [`recording`], which names files by their inodes below the mount.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::ops::Range;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use recording::{
     Attributes, Change, DiskEvent, DiskRecorder, End, Position, SyncCall, SyncOutcome, Writer,
@@ -36,15 +37,15 @@ impl Recorded {
         }
     }
 
-    pub(super) fn write(&self, inode: u64, offset: u64, data: &[u8], is_mapped: bool) {
+    pub(super) fn write(&self, file: &File, inode: u64, offset: u64, data: &[u8], is_mapped: bool) {
         if let Some(mut writer) = self.writer().filter(|_| !data.is_empty())
             && let Some(change) = writer.written(inode, offset, data, is_mapped)
         {
-            writer.push(DiskEvent::Change(change));
+            writer.push_change(change, modified(file));
         }
     }
 
-    pub(super) fn punch(&self, inode: u64, bytes: Range<u64>) -> Option<Position> {
+    pub(super) fn punch(&self, file: &File, inode: u64, bytes: Range<u64>) -> Option<Position> {
         let mut writer = self.writer().filter(|_| !bytes.is_empty())?;
         let change = Change::Written {
             file: writer.file(inode)?,
@@ -52,13 +53,13 @@ impl Recorded {
             source: None,
             is_mapped: false,
         };
-        writer.push(DiskEvent::Change(change))
+        writer.push_change(change, modified(file))
     }
 
     pub(super) fn resize(&self, tree: &Tree, id: Id, length: u64) -> Option<Position> {
         let mut writer = self.writer()?;
         let file = writer.file(tree.inode_below(id)?)?;
-        writer.push(DiskEvent::Change(Change::Resized { file, length }))
+        writer.push_change(Change::Resized { file, length }, modified_in(tree, id))
     }
 
     pub(super) fn attributes(&self, tree: &Tree, id: Id) -> Option<Position> {
@@ -106,7 +107,7 @@ impl Recorded {
 
     /// Records a new file, which has no name if it was made with `O_TMPFILE`.
     pub(super) fn create(&self, tree: &Tree, id: Id, name: Option<&Name>) -> Option<Position> {
-        self.change_names(|writer| {
+        self.change_names(tree, name, |writer| {
             let name = match name {
                 Some(name) => Some(recorded_name(writer, tree, name)?),
                 None => None,
@@ -117,11 +118,16 @@ impl Recorded {
 
     /// Records any other change of names.
     pub(super) fn step(&self, tree: &Tree, step: &Step) -> Option<Position> {
-        self.change_names(|writer| change_of(writer, tree, step))
+        self.change_names(tree, step.names().last(), |writer| {
+            change_of(writer, tree, step)
+        })
     }
 
+    /// The directories of all names that one call changes get the same time, so `name` may be any of them.
     fn change_names(
         &self,
+        tree: &Tree,
+        name: Option<&Name>,
         change: impl FnOnce(&mut Writer<'_>) -> Option<Change>,
     ) -> Option<Position> {
         let mut writer = self.writer()?;
@@ -129,7 +135,7 @@ impl Recorded {
             writer.end(End::Untracked);
             return None;
         };
-        writer.push(DiskEvent::Change(change))
+        writer.push_change(change, name.and_then(|name| modified_in(tree, name.folder)))
     }
 
     /// Returns the changes by which a power loss has undone a step.
@@ -184,6 +190,17 @@ impl Recorded {
         }
         changes
     }
+}
+
+fn modified(file: &File) -> Option<SystemTime> {
+    file.metadata().ok()?.modified().ok()
+}
+
+fn modified_in(tree: &Tree, id: Id) -> Option<SystemTime> {
+    fs::symlink_metadata(tree.path(id).ok()?)
+        .ok()?
+        .modified()
+        .ok()
 }
 
 fn recorded_name(writer: &Writer<'_>, tree: &Tree, name: &Name) -> Option<recording::Name> {

@@ -19,6 +19,10 @@ impl Sessions {
             lock(&self.0).insert(session.as_raw() as u32, Instant::now());
         }
     }
+
+    pub(super) fn clear(&self) {
+        lock(&self.0).clear();
+    }
 }
 
 impl Disk {

@@ -164,6 +164,13 @@ impl Tree {
         std::iter::successors(name(folder), move |inner| name(inner.folder))
     }
 
+    /// Returns the known entries of the data folder itself.
+    pub(super) fn names_in_root(&self) -> Vec<OsString> {
+        let names = self.nodes.values().flat_map(|node| &node.names);
+        let in_root = names.filter(|name| name.folder == ROOT);
+        in_root.map(|name| name.name.clone()).collect()
+    }
+
     /// Returns the unsynced changes of a file's content.
     pub(super) fn unsynced(&self, id: Id) -> io::Result<&Arc<Mutex<Unsynced>>> {
         Ok(&self.node(id)?.unsynced)

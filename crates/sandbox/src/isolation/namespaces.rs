@@ -121,6 +121,14 @@ pub fn loopback() -> io::Result<()> {
     Ok(())
 }
 
+/// Moves the calling thread to new mount, network and IPC namespaces. Processes that it starts later are in them too.
+pub(crate) fn separate_thread() -> io::Result<()> {
+    let kinds = libc::CLONE_FS | libc::CLONE_NEWNS | libc::CLONE_NEWNET | libc::CLONE_NEWIPC;
+    // SAFETY: the argument is a number. These kinds of namespaces belong to a thread, so other threads keep theirs.
+    Errno::result(unsafe { libc::unshare(kinds) })?;
+    loopback()
+}
+
 /// Moves the calling thread to a network namespace. Processes that it starts later are in it too.
 pub(crate) fn enter(namespace: &OwnedFd) -> io::Result<()> {
     // SAFETY: both arguments are numbers, and the descriptor is open.

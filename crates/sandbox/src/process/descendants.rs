@@ -78,6 +78,17 @@ pub(crate) fn of(root: u32) -> Vec<Descendant> {
     below(root, |parent| all.remove(&parent).unwrap_or_default())
 }
 
+/// Returns the IDs of the children of a process that has only one thread.
+pub(super) fn children_of(parent: u32) -> Vec<u32> {
+    if let Ok(list) = fs::read_to_string(format!("/proc/{parent}/task/{parent}/children")) {
+        return list.split_ascii_whitespace().flat_map(str::parse).collect();
+    }
+
+    let all = numbers_in("/proc").filter_map(Descendant::read);
+    let children = all.filter(|process| process.parent == parent);
+    children.map(|child| child.pid).collect()
+}
+
 fn below(root: u32, mut children: impl FnMut(u32) -> Vec<Descendant>) -> Vec<Descendant> {
     let mut found = children(root);
     let mut next = 0;

@@ -6,6 +6,7 @@ pub(crate) mod descendants;
 mod exit;
 pub(crate) mod gate;
 mod keeper;
+mod launcher;
 mod limits;
 mod lookout;
 mod open_files;
@@ -34,6 +35,7 @@ use crate::util::sync::lock;
 
 pub use crate::process::exit::{Exit, last_lines};
 pub use crate::process::gate::Gate;
+pub use crate::process::launcher::{Launched, Launcher, Stream, View};
 pub use crate::process::limits::Limit;
 pub use crate::process::lookout::Lookout;
 pub use crate::process::open_files::OpenFiles;

@@ -18,6 +18,12 @@ use tokio::io::unix::AsyncFd;
 #[derive(Debug)]
 pub(super) struct PidFd(OwnedFd);
 
+impl AsFd for PidFd {
+    fn as_fd(&self) -> std::os::fd::BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
 impl PidFd {
     /// Opens the descriptor. `pid` must be a child that is not reaped, or a process that lived a moment ago.
     /// Otherwise the ID may belong to another process.

@@ -40,6 +40,20 @@ pub(super) fn before_exec(
     Ok(Handover(ours))
 }
 
+/// Installs the filter for the calling thread and its future children. Returns its listener.
+pub(super) fn in_this_thread(filter: &mut [libc::sock_filter]) -> io::Result<OwnedFd> {
+    Ok(adopt(install(filter)?))
+}
+
+/// Takes a listener that the kernel has just given to this process.
+fn adopt(listener: RawFd) -> OwnedFd {
+    // SAFETY: the request takes a number. It lets caller and listener hand the processor to each other, and
+    // kernels before 6.6 refuse it without harm.
+    unsafe { libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, 1u64) };
+    // SAFETY: the kernel has just made this descriptor, and nothing else owns it.
+    unsafe { OwnedFd::from_raw_fd(listener) }
+}
+
 /// Installs the filter, and returns its listener.
 fn install(filter: &mut [libc::sock_filter]) -> Result<RawFd, Errno> {
     let program = libc::sock_fprog {
@@ -98,10 +112,6 @@ impl Handover {
         // SAFETY: `transfer` passes a message whose buffers are valid during the call.
         let receive = |message| unsafe { libc::recvmsg(socket, message, libc::MSG_CMSG_CLOEXEC) };
         let listener = transfer(-1, receive).ok().filter(|number| *number >= 0)?;
-        // SAFETY: the request takes a number. It lets caller and listener hand the processor to each other, and
-        // kernels before 6.6 refuse it without harm.
-        unsafe { libc::ioctl(listener, libc::SECCOMP_IOCTL_NOTIF_SET_FLAGS, 1u64) };
-        // SAFETY: the kernel has just made this descriptor, and nothing else owns it.
-        Some(unsafe { OwnedFd::from_raw_fd(listener) })
+        Some(adopt(listener))
     }
 }

@@ -7,12 +7,13 @@
 mod call;
 mod filter;
 mod install;
+mod paths;
 mod syncs;
 
 use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};
 use std::process::{Command, Stdio};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, mpsc};
 use std::thread::{self, JoinHandle};
 
 use nix::errno::Errno;
@@ -20,6 +21,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 pub(crate) use call::Call;
 pub(crate) use filter::{Condition, MARK, Pattern};
+pub use paths::{Access, PathWatch};
 
 /// Work that may block. It runs on a thread that has no other work and no child.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;
@@ -45,15 +47,46 @@ pub(crate) fn intercept(
     command: &mut Command,
     interceptors: Vec<Arc<dyn Interceptor>>,
 ) -> io::Result<JoinHandle<()>> {
+    let handover = install::before_exec(command, filter_for(&interceptors))?;
+    listen(interceptors, move || handover.receive())
+}
+
+/// Starts the listener for the interceptors. Returns a function that gives their filter to the thread which calls it, and so to
+/// all processes that this thread starts later. The filter has no effect on other threads.
+///
+/// # Errors
+/// The harness is out of descriptors or threads.
+pub(crate) fn intercept_thread(
+    interceptors: Vec<Arc<dyn Interceptor>>,
+) -> io::Result<impl FnOnce() -> io::Result<()> + Send> {
+    let mut filter = filter_for(&interceptors);
+    let (sender, receiver) = mpsc::channel();
+    listen(interceptors, move || receiver.recv().ok())?;
+
+    Ok(move || {
+        let listener = install::in_this_thread(&mut filter)?;
+        sender.send(listener).map_err(io::Error::other)
+    })
+}
+
+fn filter_for(interceptors: &[Arc<dyn Interceptor>]) -> Vec<libc::sock_filter> {
+    let patterns = interceptors.iter().flat_map(|one| one.patterns());
+    filter::compile(&Vec::from_iter(patterns))
+}
+
+/// Starts the thread that passes the calls of a listener on to the interceptors.
+fn listen(
+    interceptors: Vec<Arc<dyn Interceptor>>,
+    receive_listener: impl FnOnce() -> Option<OwnedFd> + Send + 'static,
+) -> io::Result<JoinHandle<()>> {
     let patterns: Vec<Vec<Pattern>> = interceptors.iter().map(|one| one.patterns()).collect();
-    let handover = install::before_exec(command, filter::compile(&patterns.concat()))?;
     // Only its pool of blocking threads is used, which grows when calls block and shrinks afterwards.
     let pool = tokio::runtime::Builder::new_current_thread()
         .thread_name("system call")
         .build()?;
     let listen = move || {
         // Without a listener the start has failed, and reports why.
-        let Some(listener) = handover.receive().map(Arc::new) else {
+        let Some(listener) = receive_listener().map(Arc::new) else {
             return;
         };
         while let Some(call) = next(&listener) {

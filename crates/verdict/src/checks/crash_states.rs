@@ -48,6 +48,7 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     copies.sort_by_key(|StartedState { state, .. }| {
         (
             state.has_nothing_at_stake(),
+            state.is_of_program().then(|| state.severity()),
             state.crashes().count(),
             state.at_ns,
         )
@@ -115,7 +116,8 @@ fn untested(input: &Input<'_>) -> Option<Output> {
 
     let has_failed = ending.recovered_after_ns.is_none() || ending.stopped_by_violation;
     let is_demanded = plan.stimulus.crash_states && !plan.is_aimed();
-    (is_demanded && !has_failed && !ending.interrupted)
+    let may_be_cut_short = ending.interrupted && !plan.runs_one_program();
+    (is_demanded && !has_failed && !may_be_cut_short)
         .then(|| Output::undecided(format!("no crash state was tested, because {reason}")))
 }
 
@@ -195,11 +197,17 @@ fn covered(coverage: &Coverage, states: &str, plan: &Plan) -> Vec<String> {
             counted(coverage.partly_tested_kinds, "tested kind")
         ));
     }
-    if !coverage.is_complete && coverage.limits.is_empty() && plan.runs_one_program() {
-        clauses.push("a longer --time tests more states".into());
-    }
-    // The program of `ordeal crash` does not run again in a copy.
-    if !plan.runs_one_program() {
+    if plan.runs_one_program() {
+        if coverage.second_crashes > 0 {
+            let states = counted(coverage.second_crashes, "state");
+            clauses.push(format!(
+                "a sample of {states} came from a second crash, during the check"
+            ));
+        }
+        if !coverage.is_complete && coverage.limits.is_empty() {
+            clauses.push("a longer --time tests more states".into());
+        }
+    } else {
         clauses.push(format!(
             "{} came from a second crash during or after a recovery, and {} accepted new writes after the recovery",
             counted(coverage.second_crashes, "state"),

@@ -70,7 +70,8 @@ impl Gaps {
             gaps.entry(records::HISTORY).or_insert_with(what);
         }
         let seen_until_ns = run.observations.iter().map(time_ns).max().unwrap_or(0);
-        if seen_until_ns < ending.main_phase_ended_ns {
+        // A program has no node that would report its status.
+        if seen_until_ns < ending.main_phase_ended_ns && !run.plan.runs_one_program() {
             let what = || "ends before the run did".to_string();
             gaps.entry(records::OBSERVATIONS).or_insert_with(what);
         }

@@ -12,6 +12,7 @@ use crate::failures::evidence::Evidence;
 use crate::failures::{Failure, Records, Symptom, anomalies, scope};
 use records::result::account::{Incident, Kind};
 use records::result::node_names::NodeNames;
+use records::run::crash_states::CrashState;
 
 /// Most incidents of one check, unless a failure needs a further one.
 const MOST: usize = 100;
@@ -72,6 +73,7 @@ pub(super) fn list(
             || of_check.any(|other| {
                 (other.violation, &other.node_id) == (incident.violation, &incident.node_id)
                     && (incident.kind != Kind::Other || other.at_ns == incident.at_ns)
+                    && state_of_program(other) == state_of_program(&incident)
             });
 
         if is_best {
@@ -85,7 +87,13 @@ pub(super) fn list(
     (incidents, best)
 }
 
-/// The worst exit code comes first, and consequences after causes. Then come the simplest, and then the earliest.
+fn state_of_program(incident: &Incident) -> Option<&CrashState> {
+    let state = incident.crash_state.as_deref();
+    state.filter(|state| state.is_of_program())
+}
+
+/// The worst exit code comes first, and consequences after causes. Then come the simplest, and then the earliest. Among the
+/// states of a program, a plain kill is the simplest, because no fsync fixes that failure.
 fn rank(failure: &Failure, incident: &Incident, run: Records<'_>) -> impl Ord + use<> {
     let healed_ns = run.ending.map(|ending| ending.main_phase_ended_ns);
 
@@ -110,6 +118,7 @@ fn rank(failure: &Failure, incident: &Incident, run: Records<'_>) -> impl Ord + 
         failure.symptom.rank(),
         failure.follows,
         simplicity(failure, &incident.kind),
+        state_of_program(incident).map(CrashState::severity),
         times_ns.map(|time_ns| time_ns.unwrap_or(u64::MAX)),
     )
 }

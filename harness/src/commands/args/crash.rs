@@ -1,12 +1,15 @@
 //! `ordeal crash`: turns its arguments into those of an ordinary run.
 
 use std::ffi::OsString;
+use std::time::Duration;
 
 use clap::{Arg, Args};
 
 use super::{Given, RunArgs, usage};
+use crate::run::program::ProgramOptions;
+use crate::run::program::input::Input;
 use console::exit::Error;
-use records::plan::CrashCommand;
+use records::plan::{CrashCommand, Judging, Plan};
 
 /// The flags of a run that `ordeal crash` has too.
 const OF_RUN: &[&str] = &[
@@ -19,6 +22,7 @@ const OF_RUN: &[&str] = &[
     "env",
     "github",
     "interrupted-is",
+    "jobs",
     "json-lines",
     "junit",
     "keep",
@@ -36,19 +40,22 @@ const OF_RUN: &[&str] = &[
     "verbose",
 ];
 /// Its own flags.
-const OWN: [&str; 2] = ["setup", "check"];
+const OWN: [&str; 4] = ["setup", "dump", "check", "lenient"];
+/// The default of `--time`.
+const USUAL_TIME: Duration = Duration::from_secs(60);
 /// Longest text of all commands together. A shell gets each command as one argument, whose length Linux limits.
 const LONGEST_BYTES: usize = 32 << 10;
 
 const AFTER_HELP: &str = "\
 The setup and then the program run in a new, empty directory. Ordeal records the program's writes and fsyncs there, and builds the \
-crash states: the files that a kill or a power loss could have left at each point. The check runs once on each crash state. \
+crash states: the files that a kill or a power loss could have left at each point. The dump or the check runs on each crash state. \
 A path such as ./load starts at the directory in which you call Ordeal.
 
-Example:
+Examples:
+  ordeal crash --setup ./create --dump 'sqlite3 db .dump' -- ./load 100
   ordeal crash --setup ./create --check ./verify -- ./load 100
 
-Exit code 0: the check passed on every tested state. 1: the check or the program failed. 2: the result is unknown.";
+Exit code 0: every tested state passed. 1: a state or the program failed. 2: the test proves too little, and the verdict says why.";
 
 /// Arguments of `ordeal crash`.
 #[derive(Debug, Args)]
@@ -57,15 +64,17 @@ pub struct CrashArgs {
     /// Shell command that prepares the directory before the program starts. Its files survive every crash.
     #[arg(long, value_name = "COMMAND", conflicts_with = "replay")]
     setup: Option<String>,
+    /// Shell command that prints the data. On each crash state, it must print what it prints at the program's last line of output
+    /// before that crash, or at the next line.
+    #[arg(long, value_name = "COMMAND", conflicts_with_all = ["replay", "check", "lenient"])]
+    dump: Option<String>,
     /// Shell command that checks the files of one crash state. Exit code 0 passes, and any other fails. The file $ORDEAL_OUTPUT
     /// holds what the program had printed before that crash.
-    #[arg(
-        long,
-        value_name = "COMMAND",
-        required_unless_present = "replay",
-        conflicts_with = "replay"
-    )]
+    #[arg(long, value_name = "COMMAND", conflicts_with = "replay")]
     check: Option<String>,
+    /// Accept a check that also passes if the program's files are lost or full of garbage, as the check of a cache may.
+    #[arg(long, conflicts_with = "replay", hide_short_help = true)]
+    lenient: bool,
     /// The program under test and its arguments. The program runs once.
     #[arg(
         value_name = "PROGRAM",
@@ -83,8 +92,11 @@ fn for_help(argument: Arg) -> Arg {
     match argument.get_long() {
         None => argument,
         Some("time") => argument
-            .help("Time limit of the program, and time for the crash states: seconds, or a time such as 90s or 5m")
+            .help("Time limit of the program, and time for the crash states: seconds, or a time such as 90s or 5m [default: 60s, and then until each kind of crash point is tested]")
+            .hide_default_value(true)
             .help_heading(None),
+        Some("jobs") => reworded(argument, "Number of crash states that are tested at the same time [default: one for each core]"),
+        Some("interrupted-is") => argument.hide(true),
         Some("command-timeout") => argument
             .help("Time limit of the setup, and of each call of the check [default: 30s]")
             .hide_short_help(false)
@@ -145,18 +157,30 @@ impl CrashArgs {
         }
 
         let mut words = self.program.into_iter();
-        let (Some(check), Some(program)) = (self.check, words.next()) else {
+        let Some(program) = words.next() else {
             return Ok(run);
         };
+        let (judging, check) = match (self.dump, self.check) {
+            (Some(dump), _) => (Judging::Dump, dump),
+            (None, Some(check)) if self.lenient => (Judging::Lenient, check),
+            (None, Some(check)) => (Judging::ExitCode, check),
+            (None, None) => {
+                return Err(usage(
+                    "nothing judges the crash states: give --dump with a command that prints the data, or --check with a command that fails on wrong files",
+                ));
+            }
+        };
         if check.trim().is_empty() {
-            return Err(usage(
-                "--check is empty, so every crash state would pass: give a command that fails on wrong files",
-            ));
+            return Err(usage(format!(
+                "{} is empty, so every crash state would pass: give a command that reads the program's files",
+                judging.flag()
+            )));
         }
 
         let command = CrashCommand {
             setup: self.setup,
             check,
+            judging,
             program,
             arguments: words.collect(),
         };
@@ -172,6 +196,32 @@ impl CrashArgs {
         given.add("nemesis");
         Ok(run)
     }
+}
+
+/// Returns the choices of `ordeal crash` that its plan does not have. `repeat` is the number of its runs.
+///
+/// # Errors
+/// Exit code 66 if the standard input cannot be kept for several runs.
+pub(super) fn options(
+    jobs: Option<u16>,
+    repeat: u32,
+    given: &Given,
+    plan: &Plan,
+) -> Result<ProgramOptions, Error> {
+    if !plan.runs_one_program() {
+        return Ok(ProgramOptions::default());
+    }
+
+    Ok(ProgramOptions {
+        jobs,
+        // A replay has only the time in its plan.
+        tests_every_kind: !given.has("time") && plan.stimulus.time == USUAL_TIME,
+        input: if repeat > 1 {
+            Input::for_repeats()?
+        } else {
+            Input::Inherited
+        },
+    })
 }
 
 /// Returns the words of a command line that are Ordeal's own, without the program of `ordeal crash` and its arguments.

@@ -298,7 +298,9 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
     };
     let is_scheduled = !plan.stimulus.schedule.is_empty();
     add("episode", "only --nemesis swarm has episodes", false);
-    add("jobs", "only --nemesis swarm has episodes", false);
+    if !plan.runs_one_program() {
+        add("jobs", "only --nemesis swarm has episodes", false);
+    }
     add(
         "no-crash-states",
         "only a swarm has them without a flag",

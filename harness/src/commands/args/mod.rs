@@ -81,7 +81,7 @@ pub enum UserCommand {
     Run(Box<RunArgs>),
     /// Run a program once, and check the files that a crash at any point would have left (docs/guides/crash.md).
     #[command(
-        override_usage = "ordeal crash [FLAGS] [--setup COMMAND] --check COMMAND -- PROGRAM [ARGUMENT]..."
+        override_usage = "ordeal crash [FLAGS] [--setup COMMAND] (--dump COMMAND | --check COMMAND) -- PROGRAM [ARGUMENT]..."
     )]
     Crash(Box<crash::CrashArgs>),
     /// Watch a one-minute demonstration in which the built-in store loses writes and Ordeal detects the loss.
@@ -276,7 +276,10 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
     credentials::conceal(&mut plan.target)?;
     plan.origin.labels = credentials::in_labels(&args.labels.given);
     environment::note(&variables, &mut plan);
+    let program = crash::options(args.jobs, args.repeat, given, &plan)?;
     let command = RepeatCommand {
+        jobs: program.jobs,
+        omits_time: program.tests_every_kind,
         replay: args.replay.as_deref().map(run_behind),
         schedule: args.schedule,
         allow_quorum_loss: args.allow_quorum_loss,
@@ -317,6 +320,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         assumes_change: args.assume_changed,
         coverage: None,
         failed_state,
+        program,
     };
 
     options.hide_secrets();

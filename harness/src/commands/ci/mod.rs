@@ -13,6 +13,7 @@ use crate::series::record;
 use console::exit::{Error, RunVerdict};
 use console::stdout::{complain, complain_in_paragraph};
 use records::own_files::Kind;
+use records::plan::CrashCommand;
 use records::plan::Target;
 use records::run::assertions::Reach;
 use records::run::load;
@@ -157,7 +158,12 @@ impl<'a> Ci<'a> {
                 .collect(),
             is_single,
         };
-        self.print(&job);
+        // The user of `ordeal crash` has no campaign that would offer the entries.
+        let mut systems = summary.findings.iter().map(|finding| &finding.system);
+        self.print(
+            &job,
+            systems.any(|system| CrashCommand::of_system(system).is_some()),
+        );
 
         if let Some(path) = &args.junit {
             write_whole(path, junit(&job).as_bytes())
@@ -203,7 +209,7 @@ impl<'a> Ci<'a> {
         lenient
     }
 
-    fn print(&self, job: &CiJob<'_>) {
+    fn print(&self, job: &CiJob<'_>, always_offers_entries: bool) {
         // A single run has printed its verdict already.
         if !job.is_single || self.known.path.is_some() {
             self.print_findings(job);
@@ -229,7 +235,7 @@ impl<'a> Ci<'a> {
         {
             complain_in_paragraph(&format!("the job is unknown: {why}"));
         }
-        if !job.is_single || self.known.path.is_some() {
+        if !job.is_single || self.known.path.is_some() || always_offers_entries {
             self.print_entries(job);
         }
     }

@@ -36,8 +36,6 @@ pub(super) enum Ending {
     KilledAtRequest,
     /// It was killed to make way for an `eventually_` command.
     Dropped,
-    /// It has worked for all the time that the user gave it, and was then killed.
-    TimeUp,
     /// The run ended early.
     CutOff,
     /// It was killed at this time limit, although no fault acted.
@@ -59,7 +57,6 @@ impl Ending {
     pub(super) fn outcome(&self) -> (Kind, Option<String>) {
         let clause = match self {
             Ending::Exited(exit) if exit.status.success() => return (Kind::Ok, None),
-            Ending::TimeUp => return (Kind::Ok, None),
             Ending::Exited(exit) => return (Kind::Fail, Some(exit.status_only())),
             Ending::Impaired(exit) => {
                 format!("{} under a fault of its own node", exit.status_only())

@@ -32,8 +32,6 @@ pub(in crate::run) struct Judges {
     set_up_ns: u64,
     /// Messages of the assertions that the first run has broken.
     broken: BTreeSet<String>,
-    /// True if the check of `ordeal crash` has so far only seen the files of a killed program, and has failed on them.
-    pub(in crate::run) has_failed_after_kill: bool,
 }
 
 /// The records of the calls in one copy.
@@ -74,13 +72,8 @@ impl Judges {
 
             if prefix == Prefix::First {
                 judges.set_up_ns = nanos(end.time);
-            } else if prefix == Prefix::Eventually {
-                let value: CallValue = serde_json::from_value(end.value).unwrap_or_default();
-                let is_doubted = call.outcome == Outcome::Info && value.exit_code.is_some();
-                judges.has_failed_after_kill |= is_doubted;
-                if call.outcome == Outcome::Ok || is_doubted {
-                    judges.names.insert(name.to_string());
-                }
+            } else if prefix == Prefix::Eventually && call.outcome == Outcome::Ok {
+                judges.names.insert(name.to_string());
             }
         }
 
@@ -90,10 +83,6 @@ impl Judges {
             .filter(|assertion| assertion.failure.is_some());
         judges.broken = broken.map(|assertion| assertion.message).collect();
         judges
-    }
-
-    pub(in crate::run) fn is_empty(&self) -> bool {
-        self.names.is_empty()
     }
 
     /// Calls each command, until one does not pass. The crash has come at `crash_ns`.
@@ -184,7 +173,7 @@ impl Host<'_> {
                 break Ending::Hung(self.limit);
             }
             assertions.look(nanos(self.now()));
-            // Most checks of `ordeal crash` take a few milliseconds.
+            // Many commands take only a few milliseconds.
             tokio::time::sleep((began.elapsed() / 10).min(LOOK_EVERY)).await;
         };
 

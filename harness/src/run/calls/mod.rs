@@ -3,7 +3,7 @@
 mod call;
 pub(super) mod checks;
 pub(super) mod in_copy;
-mod output;
+pub(super) mod output;
 mod runner;
 pub(super) mod setup;
 mod turns;

@@ -16,12 +16,12 @@ const PER_CALL: usize = 1 << 20;
 /// Size of the log from which calls add only their last lines.
 const PER_RUN: u64 = 256 << 20;
 /// Bytes at the end of an output that are always at hand. Longer lines are divided.
-const END: usize = 16 << 10;
+pub(in crate::run) const END: usize = 16 << 10;
 
 /// Output of one call.
-pub(super) struct Output {
+pub(in crate::run) struct Output {
     /// The pipe, whose lines are searched.
-    pub(super) searched: tools::Output,
+    pub(in crate::run) searched: tools::Output,
     log: File,
     label: String,
     /// Bytes that it may still add to the log.
@@ -30,12 +30,16 @@ pub(super) struct Output {
     line: Vec<u8>,
     end: Vec<u8>,
     /// Functions in which the call has crashed. [`Output::finish`] finds them.
-    pub(super) place: Vec<String>,
+    pub(in crate::run) place: Vec<String>,
 }
 
 impl Output {
     /// Creates the pipe of a call. `label` begins each of its lines in the log.
-    pub(super) fn create(addresses: &RunAddresses, tool: Tool, label: &str) -> io::Result<Output> {
+    pub(in crate::run) fn create(
+        addresses: &RunAddresses,
+        tool: Tool,
+        label: &str,
+    ) -> io::Result<Output> {
         let log = File::options()
             .create(true)
             .append(true)
@@ -56,13 +60,23 @@ impl Output {
         })
     }
 
-    pub(super) fn path(&self) -> &Path {
+    pub(in crate::run) fn path(&self) -> &Path {
         self.searched.path()
     }
 
     /// Takes what is in the pipe.
-    pub(super) fn read(&mut self) {
-        let mut new = self.searched.read();
+    pub(in crate::run) fn read(&mut self) {
+        let new = self.searched.read();
+        self.keep(new);
+    }
+
+    /// Takes output that has not come through the pipe.
+    pub(in crate::run) fn add(&mut self, bytes: &[u8]) {
+        self.searched.add(bytes);
+        self.keep(bytes.into());
+    }
+
+    fn keep(&mut self, mut new: Vec<u8>) {
         self.end.extend_from_slice(&new);
         self.end.drain(..self.end.len().saturating_sub(END));
         if self.room == 0 || new.is_empty() {
@@ -98,25 +112,11 @@ impl Output {
     }
 
     /// Ends the call's part of the log. `problem` says how it ended, unless it succeeded. Returns its last lines.
-    pub(super) fn finish(&mut self, problem: Option<&str>) -> String {
+    pub(in crate::run) fn finish(&mut self, problem: Option<&str>) -> String {
         self.read();
-        if problem.is_some() {
-            let text = String::from_utf8_lossy(&self.end);
-            let mut lines = Vec::from_iter(text.lines().map(String::from));
+        let (last, place) = last_words(&self.end, problem.is_some());
+        self.place = place;
 
-            self.place = log_search::take_place(&mut lines);
-            self.end = lines.join("\n").into();
-        }
-
-        let last = |lines| {
-            Vec::from_iter(
-                last_lines(&self.end, lines)
-                    .iter()
-                    .map(|line| excerpt(line, 300)),
-            )
-            .join("\n")
-        };
-        let last = last(if problem.is_some() { 20 } else { 1 });
         let rest = std::mem::take(&mut self.line);
         match self.room {
             0 => self.write(&format!(
@@ -129,4 +129,22 @@ impl Output {
         }
         last
     }
+}
+
+/// Returns the last lines of a call's output, and the functions in which the call has crashed.
+pub(in crate::run) fn last_words(end: &[u8], has_problem: bool) -> (String, Vec<String>) {
+    let text = String::from_utf8_lossy(end);
+    let mut lines = Vec::from_iter(text.lines().map(String::from));
+    let place = if has_problem {
+        log_search::take_place(&mut lines)
+    } else {
+        Vec::new()
+    };
+
+    let last = last_lines(
+        lines.join("\n").as_bytes(),
+        if has_problem { 20 } else { 1 },
+    );
+    let last = Vec::from_iter(last.iter().map(|line| excerpt(line, 300)));
+    (last.join("\n"), place)
 }

@@ -87,8 +87,6 @@ pub(super) struct Runner<'a> {
     last_number: u64,
     /// Describes a driver that did not end by itself.
     killed_driver: Option<(Shortfall, String)>,
-    /// True if the program of `ordeal crash` was killed. Its files are then those of a crash.
-    was_time_up: bool,
     /// Reasons why the run proves less than it should.
     unmet: Vec<Obligation>,
 }
@@ -125,10 +123,8 @@ impl<'a> Runner<'a> {
             .into_iter()
             .map(role)
             .collect();
-        if !plan.runs_one_program() {
-            let commands = counted(roles.len(), "command");
-            progress.say(&format!("the template {} runs {commands}", template.name));
-        }
+        let commands = counted(roles.len(), "command");
+        progress.say(&format!("the template {} runs {commands}", template.name));
         if let Some(why) = &cluster.sdk()?.without_library {
             progress.say(&format!("the SDKs' random numbers do not follow the seed, because their library cannot be mounted: {why}"));
         }
@@ -148,7 +144,6 @@ impl<'a> Runner<'a> {
             lingering: Vec::new(),
             last_number: 0,
             killed_driver: None,
-            was_time_up: false,
             unmet: Vec::new(),
         })
     }
@@ -179,9 +174,6 @@ impl<'a> Runner<'a> {
         }
 
         self.drive();
-        if self.plan.runs_one_program() && !self.is_stopped() {
-            self.end_program();
-        }
         self.wait(Awaited::Open);
         finished.send_replace(Finished::OpenCalls);
 
@@ -315,12 +307,7 @@ impl<'a> Runner<'a> {
             HIGHEST_RATE
         };
         let mut due = Instant::now();
-        let runs_one_program = self.plan.runs_one_program();
         while *self.stage.borrow() == Stage::Driving && !self.is_stopped() {
-            if runs_one_program && self.last_number > 0 && self.running.is_empty() {
-                return;
-            }
-
             let open = self.running.values().map(|running| running.role);
             let (drivers, others): (Vec<_>, Vec<_>) =
                 open.partition(|role| self.prefix(*role).drives());
@@ -345,18 +332,6 @@ impl<'a> Runner<'a> {
                 self.start(role);
             }
             self.look();
-        }
-    }
-
-    /// Kills the program of `ordeal crash`, if it still runs when the time is up.
-    fn end_program(&mut self) {
-        for slot in Vec::from_iter(self.running.keys().copied()) {
-            self.progress
-                .say("the time is up (--time), so the program is killed");
-            // A process that hangs in the kernel ends with the run.
-            let _ = self.running[&slot].call.guest.tree.kill();
-            self.was_time_up = true;
-            self.end(slot, Ending::TimeUp);
         }
     }
 
@@ -495,7 +470,7 @@ impl<'a> Runner<'a> {
         if self.is_over() {
             // The harness may have killed the servers under it.
             Ending::CutOff
-        } else if prefix == Prefix::Finally && self.killed_driver.is_some() || self.was_time_up {
+        } else if prefix == Prefix::Finally && self.killed_driver.is_some() {
             Ending::Doubted(exit)
         } else if !prefix.runs_alone() && (running.was_impaired || is_impaired) {
             Ending::Impaired(exit)

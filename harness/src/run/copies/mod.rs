@@ -133,7 +133,7 @@ impl<'a> Copies<'a> {
         self.copier.inspection(&|| self.first.stop.by_user())
     }
 
-    fn read_run(&self) -> Result<StoredRun, Error> {
+    pub(super) fn read_run(&self) -> Result<StoredRun, Error> {
         verdict::scratch::spill_if_long(self.first.directory);
         StoredRun::read(self.first.directory)
     }

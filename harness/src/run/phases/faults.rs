@@ -175,10 +175,7 @@ impl Faults<'_> {
         let Some(workload) = testbed.workload() else {
             let mut stopped = testbed.stop.sender.subscribe();
             let stop = stopped.wait_for(|is_stopped| *is_stopped);
-            tokio::select! {
-                _ = tokio::time::timeout_at(until.into(), stop) => {}
-                () = self.calls.drained(), if plan.runs_one_program() => {}
-            }
+            let _ = tokio::time::timeout_at(until.into(), stop).await;
             return;
         };
         self.clients.set_load(generator(testbed, workload, nemesis));

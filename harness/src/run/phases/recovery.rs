@@ -97,9 +97,7 @@ pub(in crate::run) async fn run(
     let cluster = testbed.cluster;
     ask_afresh(cluster).await;
     let text = "faults and clients have stopped; waiting for the cluster to recover";
-    if !testbed.plan.runs_one_program() {
-        testbed.progress.say(text);
-    }
+    testbed.progress.say(text);
 
     let began = Instant::now();
     let mut wrote_again = None;

@@ -95,12 +95,6 @@ async fn start_measured(testbed: Testbed<'_>, supervisor: &mut JoinSet<()>) -> R
 
 fn announce(testbed: Testbed<'_>) {
     let Testbed { plan, cluster, .. } = testbed;
-    if plan.runs_one_program() {
-        let directory = testbed.directory.display();
-        let text = format!("running the program; run directory {directory}");
-        return testbed.progress.say(&text);
-    }
-
     let verb = if plan.stimulus.nodes == 1 {
         "is"
     } else {

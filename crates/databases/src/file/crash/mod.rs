@@ -1,6 +1,6 @@
 //! Translates the commands of `ordeal crash` into the tables of a system file.
 //!
-//! The system has one node, which only holds the disk. The program is its `singleton_driver_`, and the check its `eventually_` command.
+//! The system has one node, which never starts. It gives the commands their disk and their variables, and failed states their scripts.
 
 mod paths;
 
@@ -16,20 +16,28 @@ use cluster::deployment::suite::{Template, TestCommand};
 use cluster::os::servers;
 use console::exit::{self, Error};
 use paths::{HERE, PROGRAM, Resolver};
-use records::plan::CrashCommand;
+use records::plan::{CrashCommand, Judging};
 use records::run::calls::{self, Prefix};
 
-const SHELL: &str = "/bin/sh";
+/// The shell that runs the commands.
+pub const SHELL: &str = "/bin/sh";
 /// Variable with the path of the file that gets the program's standard output.
 const OUTPUT: &str = "ORDEAL_OUTPUT";
 /// Time limit of the setup and of the check. The check runs on hundreds of states, so the usual four minutes would look like a hang of Ordeal.
-pub(super) const ENDS_WITHIN: Duration = Duration::from_secs(30);
+const ENDS_WITHIN: Duration = Duration::from_secs(30);
 
 /// The parts of the translation that no field of a system file can state.
 #[derive(Clone, Debug)]
 pub struct Translation {
-    program: String,
-    check: String,
+    /// Text for the [`SHELL`] that runs the setup.
+    pub setup: Option<String>,
+    /// The same for the program.
+    pub program: String,
+    /// The same for the check or the dump.
+    pub check: String,
+    /// Programs and scripts of the check that are not in the user's directory. The setup may create them.
+    pub unresolved: Vec<PathBuf>,
+    judging: Judging,
     /// The user's programs and scripts that the commands name.
     pub(super) files: BTreeSet<PathBuf>,
 }
@@ -51,20 +59,9 @@ pub(super) fn translate(command: &CrashCommand) -> Result<Config, Error> {
     // The program writes to the file itself, so the recording has each line in its place among the calls on the disk.
     let program = resolver.resolve(&command.program_line());
     let program = format!("exec {program} >>\"${OUTPUT}\"");
-    // A crash may come before the shell has created the file.
-    let check = format!(": >>\"${OUTPUT}\"; {}", resolver.resolve(&command.check));
-
-    let mut setup = Vec::new();
-    if let Some(text) = &command.setup {
-        let text = format!("cd \"$1\" || exit; shift; {}", resolver.resolve(text));
-        setup.push(json!([
-            SHELL,
-            "-c",
-            template::literal(&text),
-            "setup",
-            "{data}"
-        ]));
-    }
+    let setup = command.setup.as_ref().map(|text| resolver.resolve(text));
+    resolver.take_unresolved();
+    let check = resolver.resolve(&command.check);
 
     let tables = [
         (
@@ -72,8 +69,7 @@ pub(super) fn translate(command: &CrashCommand) -> Result<Config, Error> {
             json!(format!("the program {}", command.program_name())),
         ),
         ("node.binary", json!(binary.to_string_lossy())),
-        ("node.command", json!(["sleep", "infinity"])),
-        ("node.setup", json!(setup)),
+        ("node.command", json!(["true"])),
         (
             &format!("node.environment.{HERE}"),
             json!(template::literal(&here.to_string_lossy())),
@@ -92,8 +88,11 @@ pub(super) fn translate(command: &CrashCommand) -> Result<Config, Error> {
     ];
     let mut config = reader::read_translated("ordeal crash", &tables)?;
     config.crash = Some(Translation {
+        setup,
         program,
         check,
+        unresolved: resolver.take_unresolved(),
+        judging: command.judging,
         files: resolver.into_files(),
     });
     Ok(config)
@@ -125,11 +124,39 @@ fn find_program(program: &str, here: &Path) -> Result<PathBuf, Error> {
 }
 
 impl Translation {
+    /// Translates the commands.
+    ///
+    /// # Errors
+    /// Exit code 66 if the program does not exist.
+    pub fn of(command: &CrashCommand) -> Result<Translation, Error> {
+        let config = translate(&command.clone().revealed())?;
+        Ok(config.crash.expect("`translate` sets it"))
+    }
+
+    /// Returns the check as the script of a failed state runs it. That state has `$HOME` and `$TMPDIR` beside the output.
+    fn check_in_script(&self) -> String {
+        let [home, temporary] = [calls::HOME, calls::TEMPORARY];
+        let prelude = format!(
+            "saved=${{{OUTPUT}%/*}}; export HOME=\"$saved/{home}\" TMPDIR=\"$saved/{temporary}\"; \
+             mkdir -p \"$HOME\" \"$TMPDIR\"; : >>\"${OUTPUT}\""
+        );
+        let check = &self.check;
+        if self.judging != Judging::Dump {
+            return format!("{prelude}; {check}");
+        }
+
+        let [acknowledged, next] = calls::LEGAL_DUMPS;
+        format!(
+            "{prelude}; ({check}\n) >\"$saved/dump\" || exit; \
+             cmp -s \"$saved/{next}\" \"$saved/dump\" || diff \"$saved/{acknowledged}\" \"$saved/dump\""
+        )
+    }
+
     /// Returns the program and the check as commands that run on a service.
     pub(super) fn template(&self, service: &str) -> Template {
         let commands = [
             (Prefix::Singleton, calls::PROGRAM, &self.program),
-            (Prefix::Eventually, calls::CHECK, &self.check),
+            (Prefix::Eventually, calls::CHECK, &self.check_in_script()),
         ];
         let commands = commands.map(|(prefix, name, text)| TestCommand {
             name: name.into(),

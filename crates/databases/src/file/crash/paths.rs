@@ -51,6 +51,7 @@ pub(super) struct Resolver<'a> {
     /// The program under test, as the user has named it.
     program: &'a str,
     files: BTreeSet<PathBuf>,
+    unresolved: Vec<PathBuf>,
 }
 
 impl<'a> Resolver<'a> {
@@ -59,12 +60,18 @@ impl<'a> Resolver<'a> {
             here,
             program,
             files: BTreeSet::new(),
+            unresolved: Vec::new(),
         }
     }
 
     /// Returns the files that the commands so far have named.
     pub(super) fn into_files(self) -> BTreeSet<PathBuf> {
         self.files
+    }
+
+    /// Returns the programs and scripts since the last call that the user's directory lacks.
+    pub(super) fn take_unresolved(&mut self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.unresolved)
     }
 
     pub(super) fn resolve(&mut self, command: &str) -> String {
@@ -200,6 +207,10 @@ impl<'a> Resolver<'a> {
     fn of_user(&mut self, word: String, text: &str) -> String {
         let path = self.here.join(text);
         if !path.is_file() {
+            // Only the shell knows the value of any other word.
+            if !word.contains(['$', '`', '*', '~']) {
+                self.unresolved.push(text.into());
+            }
             return word;
         }
 

@@ -310,8 +310,12 @@ impl Remarks for Cluster {
 
 impl SavedFiles for Cluster {
     fn data_path(&self, node: NodeId) -> Option<String> {
-        let path = self.commands.value("data", node, node);
-        path.filter(|_| self.commands.image(node).is_none())
+        let mut path = self.commands.value("data", node, node)?;
+        // The disk of `ordeal crash` also has `$HOME` and `$TMPDIR`.
+        if self.commands.config.crash.is_some() {
+            path = format!("{path}/{}", records::run::calls::DATA);
+        }
+        self.commands.image(node).is_none().then_some(path)
     }
 
     fn are_portable(&self) -> bool {

@@ -4,6 +4,11 @@ use crate::processor::Reference;
 
 /// The processor's number in ELF files and in seccomp's data.
 pub(crate) const MACHINE: u16 = libc::EM_AARCH64;
+
+/// The system calls that open a path without a descriptor of its directory.
+pub(crate) const OPEN: &[libc::c_long] = &[];
+/// The same for the calls that examine a path.
+pub(crate) const EXAMINE: &[libc::c_long] = &[];
 /// Each instruction begins at a multiple of this.
 pub(crate) const ALIGNMENT: usize = 4;
 /// Bytes of the largest page that a kernel may use for ordinary memory. Others use 4 or 16 KiB.

@@ -134,15 +134,9 @@ impl Runner<'_> {
     /// Records the failure of such a command.
     pub(super) fn doubt(&mut self, role: usize, failure: &str) {
         let why = self.killed_driver.as_ref().map_or("", |(_, why)| why);
-        let reason = if self.was_time_up {
-            format!(
-                "{failure}. The program had been killed at the end of --time, so the check has not seen files without a crash"
-            )
-        } else {
-            format!(
-                "{failure}. That proves nothing, because {why}: if the command copes with killed drivers, name it eventually_"
-            )
-        };
+        let reason = format!(
+            "{failure}. That proves nothing, because {why}: if the command copes with killed drivers, name it eventually_"
+        );
         let name = self.roles[role].command.name.clone();
         self.miss(Subject::Command(name), Shortfall::Missing, reason);
     }

@@ -8,16 +8,11 @@ use records::plan::Plan;
 const LEAST: Duration = Duration::from_secs(6);
 const MOST_DOUBLED: Duration = Duration::from_secs(30);
 
-/// Time in which `ordeal crash` goes on to look for a second bug.
-const AFTER_FAILURE_OF_PROGRAM: Duration = Duration::from_secs(15);
-
 pub(super) struct Budget {
     /// Time in which any state may begin.
     pub(super) states: Duration,
     /// Time in which the first state of a kind may begin. Most bugs are there, and a rare kind may never come again.
     pub(super) new_kinds: Duration,
-    /// Time in which any state may begin once a state has failed in a new way.
-    pub(super) after_failure: Duration,
     /// Further time for the cause of each failure.
     pub(super) cause: Duration,
     /// Longest load of one copy.
@@ -33,7 +28,6 @@ impl Budget {
             return Budget {
                 states: time.mul_f64(0.25),
                 new_kinds: time.mul_f64(1.15),
-                after_failure: time.mul_f64(0.25),
                 cause: Duration::from_secs(if is_search { 3 } else { 30 }),
                 load: time.mul_f64(0.1),
             };
@@ -43,12 +37,6 @@ impl Budget {
         Budget {
             states,
             new_kinds: 2 * states,
-            // The time of `ordeal crash` is only a limit for its program, and its user waits for the answer.
-            after_failure: if plan.runs_one_program() {
-                states.min(AFTER_FAILURE_OF_PROGRAM)
-            } else {
-                states
-            },
             cause: Duration::from_secs(30),
             load: (states / 6).min(Duration::from_secs(10)),
         }

@@ -16,21 +16,21 @@ use records::run::crash_states::{Crash, CrashState, Moment, Recorded};
 use records::run::load::StoredRun;
 
 /// A copy whose own recording has crash points.
-pub(super) struct EarlierCopy {
+pub(in crate::run) struct EarlierCopy {
     /// The state on which it has started.
-    pub(super) state: CrashState,
-    pub(super) cut: Cut,
-    pub(super) events: Vec<Event>,
+    pub(in crate::run) state: CrashState,
+    pub(in crate::run) cut: Cut,
+    pub(in crate::run) events: Vec<Event>,
     /// True if it has started on the files of an unfinished or unsynced first start, before any acknowledgement.
-    pub(super) has_nothing_at_stake: bool,
+    pub(in crate::run) has_nothing_at_stake: bool,
 }
 
 /// A timeline, with the history that belongs to it.
 #[derive(Clone)]
-pub(super) struct Source {
-    pub(super) timeline: Arc<Timeline>,
+pub(in crate::run) struct Source {
+    pub(in crate::run) timeline: Arc<Timeline>,
     /// `None` for the run's own timeline.
-    pub(super) copy: Option<Arc<EarlierCopy>>,
+    pub(in crate::run) copy: Option<Arc<EarlierCopy>>,
 }
 
 impl Source {
@@ -46,7 +46,7 @@ impl Source {
     }
 
     /// Names the operation that its history invokes at an index: `the write of 1 to k1`.
-    pub(super) fn operation(&self, run: &StoredRun, index: u64) -> String {
+    pub(in crate::run) fn operation(&self, run: &StoredRun, index: u64) -> String {
         let Some(invocation) = self.event(run, index) else {
             return "an operation".into();
         };
@@ -73,7 +73,7 @@ impl Source {
     }
 
     /// Describes a state with all that a copy needs. [`Source::explain`] adds what a reader needs.
-    pub(super) fn describe(
+    pub(in crate::run) fn describe(
         &self,
         run: &StoredRun,
         crashed: &Crashed,
@@ -121,12 +121,13 @@ impl Source {
                 first_crash,
                 is_of_program: run.plan.runs_one_program(),
                 has_nothing_at_stake: super::trial::Bench::has_nothing_at_stake(self, crashed),
+                difference: Vec::new(),
             }),
         }
     }
 
     /// Adds the last calls and the cause to the description of a failed state.
-    pub(super) fn explain(
+    pub(in crate::run) fn explain(
         &self,
         run: &StoredRun,
         crashed: &Crashed,

@@ -21,8 +21,9 @@ use console::exit::{self, Error, RunVerdict};
 use records::cannot_write;
 use records::node::NodeId;
 use records::plan::Target;
+use records::result::obligations::Subject;
 use records::result::verdict::VerdictFile;
-use records::run::copies::CopyRun;
+use records::run::copies::{CopyResult, CopyRun};
 use records::run::crash_states::{
     self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState,
 };
@@ -30,6 +31,7 @@ use records::run::load;
 use records::run::run_end::{self, RunEnd};
 use records::series::campaign::FINDING;
 use stdx::files;
+use verdict::checks::catalogue;
 use verdict::checks::copies::{FirstRun, cut_of};
 use verdict::failures::Known;
 
@@ -42,6 +44,10 @@ const OF_RUN: [&str; 6] = [
     records::ASSERTIONS,
     records::ENDING,
 ];
+
+/// Runs the check of `ordeal crash` on the directory of a state, whose crash has come at this time. It takes the place of a copy.
+pub(in crate::run) type CheckOfProgram<'a> =
+    &'a dyn Fn(&Path, u64) -> io::Result<Option<CopyResult>>;
 
 /// A failed state of an earlier run.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -228,7 +234,11 @@ impl Copies<'_> {
     ///
     /// # Errors
     /// A file cannot be read or written, or the user interrupts the run.
-    pub(in crate::run) async fn replay(&self, earlier: &FailedState) -> Result<(), Error> {
+    pub(in crate::run) async fn replay(
+        &self,
+        earlier: &FailedState,
+        check: Option<CheckOfProgram<'_>>,
+    ) -> Result<(), Error> {
         let directory = self.first.directory;
         let cluster = self.first.cluster;
         let state = earlier.file.copies[0].state.clone();
@@ -294,7 +304,10 @@ impl Copies<'_> {
                     .map_err(unwritable)?,
             );
         }
-        let result = self.run(&order, Files::Saved(&fill)).await;
+        let result = match check {
+            Some(check) => check(&saved, state.at_ns).map_err(unwritable)?,
+            None => self.run(&order, Files::Saved(&fill)).await,
+        };
         drop(covers);
         // Ignore an error: it only leaves files behind.
         let _ = self.copier.clear(Some(&saved), &[]);
@@ -331,6 +344,11 @@ impl Copies<'_> {
 
         let mut ending: RunEnd = load::ending(directory)?.unwrap_or_default();
         ending.replays_state = true;
+        // What the earlier test has left untested does not concern this one state.
+        let of_states = Subject::Check(catalogue::CRASH_STATES.name.into());
+        ending
+            .obligations
+            .retain(|obligation| obligation.subject != of_states);
         ending.files = run_end::sizes(directory, self.first.plan.stimulus.nodes);
         records::write_json(&directory.join(records::ENDING), &ending).map_err(unwritable)?;
 

@@ -7,26 +7,23 @@
 //! ```
 
 mod budget;
-mod description;
+pub(in crate::run) mod description;
 mod examination;
 pub mod failed;
 mod repeat;
 mod trial;
 
-use std::path::Path;
 use std::sync::Arc;
 
-use checker::Outcome;
 use recording::{Recording, Timeline};
 
 use super::Copies;
 use crate::run::build_watch::digest_of_program;
-use crate::run::calls::in_copy::Judges;
 use console::exit::Error;
 use examination::Examination;
 use records::result::not_tested::NotTested;
 use records::run::calls::Prefix;
-use records::run::crash_states::{self, CrashStatesFile};
+use records::run::crash_states::{self, CrashState, CrashStatesFile};
 use records::run::load::StoredRun;
 use records::run::run_end::RunEnd;
 use verdict::checks::copies::FirstRun;
@@ -62,14 +59,9 @@ impl Copies<'_> {
             Err("the cluster itself had failed".into())
         } else {
             let run = stored.insert(self.read_run()?);
-            match failure_without_crash(directory, run) {
-                Some(reason) => Err(reason.into()),
-                None => {
-                    let first = FirstRun::of(directory, run);
-                    let timeline = Arc::new(Timeline::new(recording));
-                    Examination::new(self, &first, &timeline).run().await
-                }
-            }
+            let first = FirstRun::of(directory, run);
+            let timeline = Arc::new(Timeline::new(recording));
+            Examination::new(self, &first, &timeline).run().await
         };
         ending.interrupted |= examined.is_ok() && self.first.stop.by_user();
 
@@ -85,41 +77,41 @@ impl Copies<'_> {
             }
         };
 
-        failed::discard_others(directory, &failed);
+        ending.not_tested.extend(not_on_copies(ending, &file));
+        self.store_states(stored.as_ref(), Some(&file), &failed)
+    }
+
+    /// Writes the record of the states, completes the directories of the `failed` ones, and deletes all other files of states.
+    ///
+    /// # Errors
+    /// The record cannot be written.
+    pub(in crate::run) fn store_states(
+        &self,
+        run: Option<&StoredRun>,
+        file: Option<&CrashStatesFile>,
+        failed: &[CrashState],
+    ) -> Result<(), Error> {
+        let directory = self.first.directory;
+        failed::discard_others(directory, failed);
+        let Some(file) = file else {
+            return Ok(());
+        };
+
         let path = directory.join(records::CRASH_STATES);
-        records::write_json(&path, &file).map_err(|error| records::cannot_write(&path, &error))?;
-        if let Some(run) = stored.as_ref().filter(|_| !failed.is_empty()) {
+        records::write_json(&path, file).map_err(|error| records::cannot_write(&path, &error))?;
+        if let Some(run) = run.filter(|_| !failed.is_empty()) {
             let first = FirstRun::of(directory, run);
-            for state in &failed {
-                self.complete(&first, state, &file);
+            for state in failed {
+                self.complete(&first, state, file);
             }
         }
-        ending.not_tested.extend(not_on_copies(ending, &file));
         Ok(())
     }
 
-    fn place(&self) -> crash_states::Place {
+    pub(in crate::run) fn place(&self) -> crash_states::Place {
         self.first
             .cluster
             .place(digest_of_program(&self.first.plan.target))
-    }
-}
-
-/// Returns a clause if the program or the check of `ordeal crash` has not passed by itself. No crash would then be to blame.
-fn failure_without_crash(directory: &Path, run: &StoredRun) -> Option<&'static str> {
-    if !run.plan.runs_one_program() {
-        return None;
-    }
-
-    let history = &run.history;
-    let mut calls = history.operations().iter();
-    let program = calls.find(|call| Prefix::of(history.verb(call)) == Some(Prefix::Singleton));
-    if program.is_none_or(|call| call.outcome != Outcome::Ok) {
-        Some("the program itself failed, without any crash")
-    } else if Judges::of(directory, run).is_empty() {
-        Some("the check did not pass on the files without a crash")
-    } else {
-        None
     }
 }
 

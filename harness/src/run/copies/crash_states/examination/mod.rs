@@ -205,17 +205,6 @@ impl<'a> Examination<'a> {
     /// Returns a clause if the results of the copies say nothing about crashes.
     fn why_nothing_is_proven(&self) -> Option<&'static str> {
         let plan = self.bench.copies.first.plan;
-        if plan.runs_one_program() && !self.timeline.has_changes() && self.kept.is_empty() {
-            return Some(
-                "the program changed no file in its working directory: give it relative paths for its data",
-            );
-        }
-        if self.bench.judges.has_failed_after_kill && self.file.tested == self.coverage.failed {
-            return Some(
-                "the check has passed on no files at all: correct the check, or let the program end within --time",
-            );
-        }
-
         let has_judge = plan.has_clients() || !self.coverage.judged_by.is_empty();
         // In a swarm, other episodes may have other commands.
         (!has_judge && self.kept.is_empty() && !self.has_skipped && !plan.is_aimed())
@@ -282,7 +271,7 @@ impl<'a> Examination<'a> {
             // Nothing waits for the other kinds of a run that has failed.
             let is_extra = self.elapsed() > self.budget.states && self.file.tested > 0;
             if is_extra && self.elapsed() > self.budget.new_kinds
-                || has_new_failure && self.elapsed() > self.budget.after_failure
+                || has_new_failure && self.elapsed() > self.budget.states
             {
                 return Ok(());
             }

@@ -1,0 +1,157 @@
+//! The recording of `ordeal crash`: one program on one disk, whose printed lines are its acknowledgements.
+//!
+//! The first disk has the data directory, `$HOME` and `$TMPDIR`. The second disk has only the file with the output.
+
+mod output;
+#[cfg(test)]
+mod tests;
+mod wrecks;
+
+use std::ffi::OsStr;
+use std::io;
+
+use sandbox_types::disk::crash::{HOME, TEMPORARY};
+
+use crate::event::{Change, FileId, Name, Position};
+use crate::model::image::{Image, file_named};
+use crate::recorder::Recording;
+use crate::state::{Crashed, State};
+use crate::timeline::Timeline;
+
+pub use output::Printing;
+
+/// The moments at which a program has promised its files: its start, each printed line, and its end.
+#[derive(Debug)]
+pub struct Acknowledgements(Vec<Position>);
+
+impl Acknowledgements {
+    /// Returns the number of the last one before a crash of the program. The start has the number 0.
+    pub fn last_before(&self, state: &State) -> usize {
+        self.0[1..].partition_point(|at| *at <= state.position)
+    }
+
+    /// Returns the number of the program's end.
+    pub fn end(&self) -> usize {
+        self.0.len() - 1
+    }
+
+    /// Returns the files that the program had at one of them.
+    pub fn files_at(&self, number: usize, timeline: &Timeline) -> Crashed {
+        timeline.kill_at(self.0[number])
+    }
+}
+
+impl Timeline {
+    /// Takes the recording of a program. Also returns how the program has printed its lines.
+    ///
+    /// # Errors
+    /// The recorded output cannot be read or written.
+    pub fn of_program(mut recording: Recording) -> io::Result<(Timeline, Printing)> {
+        let first = &recording.store.first;
+        first.program_root.get_or_init(|| first.roots[0]);
+
+        let printing = output::join_lines(&mut recording)?;
+        let mut timeline = Timeline::new(recording);
+        timeline.scratch = timeline.directories_without_data();
+        Ok((timeline, printing))
+    }
+
+    pub(crate) fn is_of_program(&self) -> bool {
+        self.store().first.program_root.get().is_some()
+    }
+
+    /// Returns the moments at which its program has promised its files.
+    pub fn acknowledgements(&self) -> Acknowledgements {
+        // The program starts right after its shell has created the file for the output.
+        let start = self.events().find(|(_, event)| self.is_output(event));
+        let mut positions = vec![start.map_or(0, |(position, _)| position + 1)];
+        for (position, event) in self.events() {
+            let is_write = matches!(self.change_at(position), Some(Change::Written { .. }));
+            if is_write && self.is_output(event) {
+                positions.push(position + 1);
+            }
+        }
+        positions.push(self.positions().end);
+        Acknowledgements(positions)
+    }
+
+    /// Returns the files after all its events.
+    pub fn final_files(&self) -> Crashed {
+        self.kill_at(self.positions().end)
+    }
+
+    fn kill_at(&self, position: Position) -> Crashed {
+        self.crash(State {
+            position,
+            event: position.saturating_sub(1),
+            losses: None,
+        })
+    }
+
+    /// Returns `$HOME` and `$TMPDIR`, unless the program has left a file there.
+    fn directories_without_data(&self) -> Vec<FileId> {
+        let first = &self.store().first;
+        let image = self.last_image();
+
+        let mut directories = Vec::new();
+        for name in [HOME, TEMPORARY] {
+            let name = Name {
+                directory: first.roots[0],
+                name: OsStr::new(name).into(),
+            };
+            let Some(directory) = file_named(&image.names, &name, first) else {
+                continue;
+            };
+
+            let mut changed = image.changed_files(first).filter(|file| *file != directory);
+            if !changed.any(|file| image.is_within(file, &[directory], first)) {
+                directories.push(directory);
+            }
+        }
+        directories
+    }
+
+    /// Returns true if a copy has made this change to its scratch files. `image` must have the change.
+    pub(crate) fn is_scratch(&self, change: &Change, image: &Image) -> bool {
+        let mut files = Vec::from_iter(change.directories());
+        if files.is_empty() {
+            files.extend(change.file());
+        }
+        files.iter().all(|file| self.is_scratch_file(*file, image))
+    }
+
+    pub(crate) fn is_scratch_file(&self, file: FileId, image: &Image) -> bool {
+        self.is_of_copy()
+            && !self.scratch.is_empty()
+            && image.is_within(file, &self.scratch, &self.store().first)
+    }
+
+    /// Gives the scratch directories in an image of a copy the files with which that copy has begun.
+    pub(crate) fn discard_scratch(&self, image: &mut Image) {
+        let first = &self.store().first;
+        let start = self.first_image();
+
+        let mut names = Vec::new();
+        for name in image.names.keys().chain(start.names.keys()) {
+            let original = file_named(&start.names, name, first);
+            if file_named(&image.names, name, first) != original
+                && self.is_scratch_file(name.directory, image)
+            {
+                names.push((name.clone(), original));
+            }
+        }
+        for (name, original) in names {
+            image.assign(&name, original, first);
+        }
+
+        for file in Vec::from_iter(image.changed_files(first)) {
+            let original = start.file(file, first);
+            if original != image.file(file, first) && self.is_scratch_file(file, start) {
+                let changed = image.file_mut(file, first);
+                changed.content = original.content.clone();
+                changed.attributes = original.attributes.clone();
+                changed.modified = original.modified;
+            }
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! The reasons why a test of a program proves too little to be valid, each with what its user should change.
+
+use std::path::PathBuf;
+use std::{fmt, io};
+
+use recording::{End, Limits};
+
+use console::counts::counted;
+use console::program::quoted_path;
+use records::result::obligations::{Obligation, Shortfall, Subject};
+use verdict::checks::catalogue;
+
+/// Evidence that a valid run needs, and that this run lacks.
+#[derive(Clone, Debug)]
+pub(super) enum Gap {
+    Interrupted,
+    /// Ordeal could not write its files or start a command.
+    Error(String),
+    ProgramFailed,
+    ProgramKilled,
+    NoChanges,
+    IncompleteRecording {
+        end: End,
+        limits: Limits,
+    },
+    /// The check has not passed on the program's final files.
+    CheckFailed,
+    /// The check has passed on those files, but not on a copy of them.
+    CheckFailsOnCopy(String),
+    /// The program was killed, and the check has passed neither on its first files nor on its last files.
+    CheckNeverPassed,
+    CheckCannotFail,
+    DumpShowsNothing,
+    /// The program has written this file outside the recorded disk, and the check reads it.
+    FileOutside(PathBuf),
+    BufferedOutput,
+    OnlyErrorOutput,
+    NoOutput,
+    /// The time was over before these kinds of crash points had their states.
+    UntestedKinds {
+        untested: usize,
+        all: usize,
+    },
+    /// No crash can be simulated at these kinds.
+    UntestableKinds(usize),
+    /// The time was over while a check ran.
+    UnfinishedCheck,
+}
+
+impl Gap {
+    pub(super) fn of_error(error: io::Error) -> Gap {
+        Gap::Error(error.to_string())
+    }
+}
+
+/// Prints a clause that can follow "because".
+impl fmt::Display for Gap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Gap::Interrupted => f.write_str("the run was interrupted: let it run to its end"),
+            Gap::Error(error) => write!(f, "Ordeal could not build a state or start the check: {error}"),
+            Gap::ProgramFailed => f.write_str("the program itself failed, without any crash"),
+            Gap::ProgramKilled => f.write_str(
+                "the program was killed at its time limit, so its later steps are untested: raise --time, \
+                 or start a server from a script that ends",
+            ),
+            Gap::NoChanges => f.write_str(
+                "the program changed no file in its working directory: give it relative paths for its data",
+            ),
+            Gap::IncompleteRecording { end, limits } => {
+                f.write_str("the recording ended before the program, ")?;
+                match end {
+                    End::Limit => write!(
+                        f,
+                        "at its limit of {} MB or {}: let the program write less",
+                        limits.bytes / 1_000_000,
+                        counted(limits.events, "call")
+                    ),
+                    End::Unwritable => f.write_str("when the disk of the results was full: free some space"),
+                    End::Untracked => f.write_str("when a write failed or files changed without a call: run the test again"),
+                }
+            }
+            Gap::CheckFailed => f.write_str("the check did not pass on the files without a crash"),
+            Gap::CheckFailsOnCopy(failure) => write!(
+                f,
+                "the check passed on the program's final files, but on a copy of those files it {failure}: \
+                 let it depend neither on the clock, inode numbers or ctimes, nor on files that it leaves outside $TMPDIR"
+            ),
+            Gap::CheckNeverPassed => f.write_str(
+                "the check has passed on no files at all: correct the check, or let the program end by itself",
+            ),
+            Gap::CheckCannotFail => f.write_str(
+                "the check also passes if the program's files are lost, empty or full of garbage, so it cannot fail: \
+                 let it exit with another code than 0 on wrong data, or add --lenient if such files are acceptable, as in a cache",
+            ),
+            Gap::DumpShowsNothing => f.write_str(
+                "the dump stays the same if the program's files are lost, empty or full of garbage, so it cannot fail: \
+                 give --dump a command that prints the program's data",
+            ),
+            Gap::FileOutside(path) => write!(
+                f,
+                "the check reads {}, which the program wrote outside the recorded disk, so no crash reached that file: \
+                 keep the data in the working directory, $HOME or $TMPDIR",
+                quoted_path(path)
+            ),
+            Gap::BufferedOutput => f.write_str(
+                "the program printed many lines at once, so its acknowledgements seem to have waited in a buffer: \
+                 flush standard output after each line, and print one line for each commit",
+            ),
+            Gap::OnlyErrorOutput => f.write_str(
+                "the program printed only to standard error while it worked, so no state had an acknowledgement: \
+                 print the acknowledgements to standard output, or run the program as sh -c 'PROGRAM 2>&1'",
+            ),
+            Gap::NoOutput => f.write_str(
+                "the check reads $ORDEAL_OUTPUT, but the program printed nothing after it began to change files: \
+                 print a line to standard output after each commit, and flush it",
+            ),
+            Gap::UntestedKinds { untested, all } => write!(
+                f,
+                "the time was over before {untested} of {} had been tested with each sort of loss: raise --time, or drop it",
+                counted(*all, "kind") + " of crash points"
+            ),
+            Gap::UntestableKinds(kinds) => write!(
+                f,
+                "{} of crash points had no state, because no kill can be simulated while a memory map may have dirty pages: \
+                 drop --crash-model process",
+                counted(*kinds, "kind")
+            ),
+            Gap::UnfinishedCheck => f.write_str("the time was over while a check still ran: raise --time, or drop it"),
+        }
+    }
+}
+
+pub(super) fn in_words(gaps: &[Gap]) -> String {
+    Vec::from_iter(gaps.iter().map(Gap::to_string)).join("; and ")
+}
+
+/// Returns the unmet obligation that keeps the run from being valid. No known entry excuses it.
+pub(super) fn obligation(gaps: &[Gap]) -> Option<Obligation> {
+    let shortfall = match gaps.first()? {
+        Gap::Interrupted => Shortfall::Interrupted,
+        _ => Shortfall::Missing,
+    };
+    let subject = Subject::Check(catalogue::CRASH_STATES.name.into());
+    Some(subject.unmet(shortfall, in_words(gaps)))
+}

@@ -1,0 +1,199 @@
+//! Tests that `ordeal crash` gives a check all that the program has left, and is valid only with evidence.
+
+use std::fs::File;
+use std::process::Command;
+
+use super::Suite;
+use crate::runner::HARNESS;
+
+const SAFE: &str = "for n in 1 2 3; do echo $n >>log; sync log; echo $n; done";
+const UNSAFE: &str = "for n in 1 2 3; do echo $n >>log; echo $n; done";
+const VERIFY: &str = r#"while read -r n; do grep -aqx $n log || { echo $n is lost; exit 1; }; done <"$ORDEAL_OUTPUT""#;
+
+const CHECK: &str = "crash --seed 1 --setup ./create --check ./verify -- ./load";
+const DUMP: &str = "crash --seed 1 --setup ./create --dump ./verify -- ./load";
+
+/// Returns the three scripts of a test. The setup creates an empty `log`.
+fn scripts(load: &str, verify: &str) -> Suite {
+    let suite = Suite::new("", &[]);
+    for (name, lines) in [("create", ": >log"), ("load", load), ("verify", verify)] {
+        suite.write(name, &format!("#!/bin/sh\n{lines}\n"), 0o755);
+    }
+    suite
+}
+
+fn with(flags: &str) -> String {
+    CHECK.replace("--seed 1", &format!("--seed 1 {flags}"))
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_state_has_home_and_tmpdir_and_the_times_that_the_program_saw() {
+    let in_home = |text: &str| format!("cd; : >>log; sync . log; {text}");
+    let said = ["an fsync of $HOME/log is missing", "failed", "[[known]]"];
+    scripts(&in_home(UNSAFE), &in_home(VERIFY)).harness(CHECK, 1, &said);
+
+    let load = r#"mkdir d; echo x >d/f; sync d/f d .; stat -c %y d d/f >"$TMPDIR/next"
+        sync "$TMPDIR/next"; mv "$TMPDIR/next" times; sync .; echo saved"#;
+    let verify = r#"mkdir "$TMPDIR/export" || exit
+        [ ! -s "$ORDEAL_OUTPUT" ] || stat -c %y d d/f | cmp - times"#;
+    scripts(load, verify).harness(CHECK, 0, &["tested all states"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_the_program_gets_standard_input_and_the_variables_that_choose_code() {
+    let suite = scripts(
+        r#". "$PERL5LIB/store"; while read -r n; do save $n; done"#,
+        VERIFY,
+    );
+    suite.write("lib/store", "save() { echo $1 >>log; echo $1; }", 0o644);
+    suite.write("items", "1\n2\n", 0o644);
+
+    for flags in [CHECK.into(), with("--repeat 2")] {
+        let output = Command::new(HARNESS)
+            .args(flags.split(' '))
+            .current_dir(suite.path(""))
+            .env("PERL5LIB", "lib")
+            .stdin(File::open(suite.path("items")).unwrap())
+            .output()
+            .unwrap();
+        assert_eq!(output.status.code(), Some(1), "{output:?}");
+        assert!(suite.read("verdict.json").contains("is lost"), "{flags}");
+    }
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_test_that_proves_nothing_is_unknown_and_says_what_to_change() {
+    let lenient = scripts(UNSAFE, "true");
+    lenient.harness(CHECK, 2, &["cannot fail", "--lenient"]);
+    lenient.harness(DUMP, 2, &["the dump stays the same"]);
+    lenient.harness(&with("--lenient"), 0, &[]);
+
+    let buffered = "seq 3 >log; sync log; seq 3";
+    scripts(buffered, VERIFY).harness(CHECK, 2, &["waited in a buffer"]);
+    scripts(&format!("{UNSAFE} >&2"), VERIFY).harness(CHECK, 2, &["only to standard error"]);
+
+    let outside = |text: &str| format!(r#": >started; cd "$ORDEAL_HERE"; {text}"#);
+    scripts(&outside(UNSAFE), &outside(VERIFY)).harness(CHECK, 2, &["outside the recorded disk"]);
+
+    let endless = scripts(&format!("{SAFE}; sleep 60"), VERIFY);
+    endless.harness(&with("--time 2"), 2, &["killed at its time limit"]);
+
+    let many_kinds = "for name in a b c d e f g h i j k l; do echo x >$name; sync $name; done";
+    let slow = scripts(
+        &format!("{SAFE}; {many_kinds}"),
+        &format!("sleep 1; {VERIFY}"),
+    );
+    slow.harness(&with("--time 5 --jobs 1"), 2, &["the time was over before"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_server_in_the_background_may_finish_its_work_and_is_then_killed() {
+    let server = |work: &str| format!("(sleep 0.5; {work}; sleep 60) &");
+    scripts(&server(UNSAFE), VERIFY).harness(CHECK, 1, &["is lost"]);
+    scripts(&server(SAFE), VERIFY).harness(CHECK, 0, &["left processes behind"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_parallel_checks_may_use_one_port_and_leave_their_server_running() {
+    let listen = r#"python3 -c 'import os, socket, time
+server = socket.create_server(("127.0.0.1", 7000))
+os.fork() or time.sleep(60)' || exit"#;
+    let suite = scripts(SAFE, &format!("{listen}\n{VERIFY}"));
+    suite.harness(
+        &with("--jobs 3"),
+        0,
+        &["3 checks at a time", "tested all states"],
+    );
+
+    let shared = format!(r#"echo x >"$ORDEAL_HERE/scratch"; {VERIFY}"#);
+    scripts(SAFE, &shared).harness(CHECK, 0, &["the checks run one at a time"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_the_recovery_is_crashed_too() {
+    let load = "echo 1 >next; sync next; mv next journal; sync .; echo 1";
+    let recover =
+        |steps: &str| format!("[ ! -e journal ] || {{ n=$(cat journal); {steps}; }}\n{VERIFY}");
+
+    let deletes_first = recover("rm journal; sync .; echo $n >log; sync log");
+    scripts(load, &deletes_first).harness(CHECK, 1, &["after two simulated crashes"]);
+    let deletes_last = recover("echo $n >log; sync log; rm journal");
+    scripts(load, &deletes_last).harness(CHECK, 0, &["came from a second crash"]);
+
+    let destroys = format!("{VERIFY}\nrm log");
+    scripts(SAFE, &destroys).harness(CHECK, 0, &["not tested: a second crash"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_dump_must_be_that_of_the_last_acknowledgement_or_of_the_next() {
+    let replace = |sync: &str| {
+        format!("for n in 1 2 3; do seq $n >next; sync next; mv next log; {sync} echo $n; done")
+    };
+    scripts(&replace("sync .;"), "cat log").harness(DUMP, 0, &["tested all states"]);
+
+    let suite = scripts(&replace(""), "cat log");
+    let said = [
+        "printed wrong data",
+        "an fsync of the data directory is missing",
+        "  - ",
+    ];
+    suite.harness(DUMP, 1, &said);
+    assert!(
+        suite
+            .read("report.html")
+            .contains("The difference from the dump")
+    );
+
+    let script = suite.path("results/latest/crash-states/1/start-n1.sh");
+    let output = Command::new(script).output().unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&output.stdout).contains("\n< "));
+    suite.harness("--replay results/latest", 1, &["printed wrong data"]);
+
+    let buffered = format!("{} >lines; cat lines", replace("sync .;"));
+    scripts(&buffered, "cat log").harness(DUMP, 2, &["waited in a buffer"]);
+    scripts(SAFE, "cat log; date +%N").harness(DUMP, 2, &["on a copy of those files"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_flaky_check_gets_no_cause_and_a_kill_comes_first() {
+    let flaky = r#"echo >>"$ORDEAL_HERE/calls"; [ $(wc -l <"$ORDEAL_HERE/calls") != 8 ] || exit"#;
+    let suite = scripts(SAFE, &format!("{flaky}\n{VERIFY}"));
+    let said = suite.harness(&with("--jobs 1"), 2, &["passed when it ran again"]);
+    assert!(!said.contains("The cause"), "{said}");
+
+    let load = format!("{UNSAFE}; sync log; : >busy; rm busy; sync .");
+    let verify = format!("[ ! -e busy ] || {{ echo it is busy; exit 1; }}\n{VERIFY}");
+    let said = scripts(&load, &verify).harness(CHECK, 1, &["tested: "]);
+    let kill = said.find("a kill is enough").unwrap();
+    assert!(
+        kill < said.find("an fsync of log is missing").unwrap(),
+        "{said}"
+    );
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_check_that_cannot_be_started_is_a_usage_error() {
+    let suite = scripts(SAFE, "python3 ./missing.py");
+    suite.harness(
+        "crash --check ./verfy -- ./load",
+        64,
+        &["cannot be started"],
+    );
+
+    let words = ["crash", "--check", "python3 ./missing.py", "--", "./load"];
+    let output = Command::new(HARNESS)
+        .args(words)
+        .current_dir(suite.path(""))
+        .output();
+    assert_eq!(output.unwrap().status.code(), Some(64));
+}
