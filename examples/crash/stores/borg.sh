@@ -1,7 +1,8 @@
 #!/bin/sh
 # Borg under `ordeal crash`: makes a second archive. Only the repository crashes, as on a backup disk.
 set -eu
-BORG_BASE_DIR=$(mktemp -d)
+# The cache must stay outside $TMPDIR, which is on the recorded disk.
+BORG_BASE_DIR=$(mktemp -d -p /tmp)
 trap 'rm -rf "$BORG_BASE_DIR"' EXIT
 export BORG_BASE_DIR BORG_REPO=repo BORG_UNKNOWN_UNENCRYPTED_REPO_ACCESS_IS_OK=yes
 
