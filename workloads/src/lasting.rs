@@ -18,7 +18,7 @@ use crate::transactions::Transactions;
 use crate::translate::{only, undecided};
 use crate::{Context, Generator, Load, Next, Op, Request, Terms, Workload};
 
-const PREFIX: &str = "lasting-";
+pub(crate) const PREFIX: &str = "lasting-";
 
 /// A [`Load::values_above`] that leaves short values for about a minute of lasting writes.
 pub const SHORT_VALUES: i64 = 1000;

@@ -41,6 +41,7 @@ pub mod mix;
 pub mod native_lock;
 pub mod native_queue;
 pub mod op;
+pub mod ordered;
 pub mod queue;
 pub mod register;
 mod revisions;

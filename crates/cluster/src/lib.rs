@@ -104,6 +104,8 @@ pub struct Cluster {
     sdk: Option<Arc<Sdk>>,
     calm: Calm,
     serving: Serving,
+    /// Wakes the monitors before their next turn.
+    status_wanted: tokio::sync::Notify,
     cores: health::cores::Cores,
     voters: Mutex<members::voters::Knowledge>,
     recording: OnceLock<disks::recording::DiskRecording>,
@@ -314,6 +316,7 @@ impl Cluster {
             sdk: None,
             calm: Calm::default(),
             serving: Serving::default(),
+            status_wanted: Default::default(),
             cores: Default::default(),
             voters: Mutex::default(),
             recording: OnceLock::new(),

@@ -4,6 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::Nemesis;
 use crate::faults::{self, Trace};
+use cluster::Cluster;
 use cluster::health::cores::Health;
 use cluster::os::beat::tick;
 use records::node::NodeId;
@@ -123,13 +124,17 @@ impl Nemesis {
             return;
         };
 
-        let took = since.elapsed();
-        (cluster.behaviour()).note(|seen| seen.failovers_s.push(took.as_secs_f64()));
-        cluster.observe(&Observation::Failover {
-            time_ns: cluster.now_ns(),
-            duration_ns: nanos(took),
-        });
+        note_failover(cluster, since.elapsed());
     }
+}
+
+/// Records a failover that has just ended.
+pub(crate) fn note_failover(cluster: &Cluster, took: Duration) {
+    (cluster.behaviour()).note(|seen| seen.failovers_s.push(took.as_secs_f64()));
+    cluster.observe(&Observation::Failover {
+        time_ns: cluster.now_ns(),
+        duration_ns: nanos(took),
+    });
 }
 
 impl Failovers {

@@ -15,6 +15,7 @@ pub mod operator;
 mod pacing;
 pub mod portable;
 pub mod schedule;
+pub mod sequences;
 mod standstills;
 pub mod support;
 pub mod swarm;
@@ -47,7 +48,7 @@ use records::faults::Family;
 use records::node::NodeId;
 use records::plan::layout::Layout;
 use records::plan::promises::Promises;
-use records::plan::{CrashModel, FaultPlan, FaultSpec, Plan, ScheduledFault, TimeLimits};
+use records::plan::{CrashModel, FaultPlan, FaultSpec, MaxDown, Plan, ScheduledFault, TimeLimits};
 use records::run::injection::{Injection, LEFT_OUT};
 use stdx::sync::lock;
 
@@ -75,6 +76,9 @@ pub struct Nemesis {
     has_clients: bool,
     /// Skew that the database tolerates, and faults under which its nodes may end.
     promises: Promises,
+    most_down: MaxDown,
+    /// Flags and settings that the swarm has drawn.
+    drawn_values: Vec<String>,
     /// Time at which faults begin, in nanoseconds since the run began.
     began_ns: u64,
     lines: Lines,
@@ -110,6 +114,8 @@ impl Nemesis {
             has_clients: plan.has_clients(),
             serves_with_majority: plan.serves_with_majority(),
             promises: plan.promised(),
+            most_down: plan.stimulus.most_down,
+            drawn_values: plan.stimulus.drawn(),
             began_ns: cluster.now_ns(),
             cluster,
             lines,
@@ -181,12 +187,37 @@ impl Nemesis {
     /// the types of fault to the lanes. Faults of different types can then overlap. Faults of the
     /// same type never do, because they may share a mechanism.
     pub async fn run(self: Arc<Self>, plan: &Plan, until: Instant, stop: watch::Receiver<bool>) {
+        self.cluster.serving().begin(Instant::now());
+
+        let cluster = self.cluster.clone();
+        let mut stopped = stop.clone();
+        let stopping = tokio::spawn(async move {
+            if stopped.wait_for(|stop| *stop).await.is_ok() {
+                cluster.actions().stop();
+                cluster.serving().stop();
+            }
+        });
+
+        if plan.stimulus.plays_sequences() {
+            // Only a panic makes a task fail, and `panics::forbid` ends the run for that.
+            let _ =
+                tokio::spawn(self.play_sequences(plan.clone(), rng(plan, 0), until, stop)).await;
+        } else {
+            self.inject_faults(plan, until, stop).await;
+        }
+        stopping.abort();
+    }
+
+    async fn inject_faults(
+        self: Arc<Self>,
+        plan: &Plan,
+        until: Instant,
+        stop: watch::Receiver<bool>,
+    ) {
         let mut tasks = Vec::new();
-        let seed = |number: usize| plan.stimulus.seed.wrapping_add(0x6e65_6d00 + number as u64);
         let began = Instant::now();
-        self.cluster.serving().begin(began);
         for (number, entry) in plan.stimulus.schedule.iter().cloned().enumerate() {
-            let rng = StdRng::seed_from_u64(seed(number));
+            let rng = rng(plan, number);
             let scheduled = self.clone().follow(entry, rng, began, until, stop.clone());
             tasks.push(tokio::spawn(scheduled));
         }
@@ -213,7 +244,7 @@ impl Nemesis {
         tasks.push(tokio::spawn(self.clone().run_tasks(
             of_operator,
             task_interval,
-            StdRng::seed_from_u64(seed(count + 1)),
+            rng(plan, count + 1),
             until - for_last,
             stop.clone(),
         )));
@@ -227,31 +258,16 @@ impl Nemesis {
             lanes[position.unwrap_or(0) % count].push(spec);
         }
         for (number, specs) in lanes.into_iter().enumerate() {
-            let lane = Lane::new(
-                self.clone(),
-                plan,
-                specs,
-                StdRng::seed_from_u64(seed(number)),
-            );
+            let lane = Lane::new(self.clone(), plan, specs, rng(plan, number));
             tasks.push(tokio::spawn(lane.run(until - for_last, stop.clone())));
         }
-        let cluster = self.cluster.clone();
-        let mut stopped = stop.clone();
-        let stopping = tokio::spawn(async move {
-            if stopped.wait_for(|stop| *stop).await.is_ok() {
-                cluster.actions().stop();
-                cluster.serving().stop();
-            }
-        });
         for task in tasks {
             // Only a panic makes a task fail, and `panics::forbid` ends the run for that.
             let _ = task.await;
         }
 
-        let mut rng = StdRng::seed_from_u64(seed(count));
-        self.end_with(&last, &mut rng, until, &mut stop.clone())
+        self.end_with(&last, &mut rng(plan, count), until, &mut stop.clone())
             .await;
-        stopping.abort();
     }
 
     /// Lets operations count as undisturbed again once the cluster has had the time to recover from its last fault.
@@ -381,6 +397,10 @@ impl Nemesis {
             preloads: self.cluster.profile().preloads,
             can_hand_over: self.cluster.actions().can_hand_over(),
             promises: self.promises.clone(),
+            is_administered: self.cluster.protocols().white_box.is_some(),
+            most_down: self.most_down,
+            behaviour: self.cluster.behaviour().clone(),
+            drawn_values: self.drawn_values.clone(),
             ..Layout::new(&services, layout.total()).into()
         }
     }
@@ -614,6 +634,11 @@ impl Nemesis {
             value,
         });
     }
+}
+
+/// Returns the random numbers of the lane or the scheduled fault with this number.
+fn rng(plan: &Plan, number: usize) -> StdRng {
+    StdRng::seed_from_u64(plan.stimulus.seed.wrapping_add(0x6e65_6d00 + number as u64))
 }
 
 /// Sleeps for `lasts`, but wakes early at `until` or when `stop` becomes true. Returns false in

@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::faults::Parse as _;
 use crate::faults::{KILL, Kind, SERVICE, Setting};
 use records::faults::Power;
+use records::faults::sequence::STEPS;
 use records::node::NodeId;
 use records::plan::fault_spec::Chosen;
 use records::plan::layout::Layout;
@@ -135,7 +136,13 @@ fn value(setting: &Setting, parameters: &Value) -> Option<String> {
         (Kind::Percent, Value::Number(share)) => format!("{:.1}%", share.as_f64()? * 100.0),
         (Kind::Words(_), Value::Bool(yes)) => if *yes { "yes" } else { "no" }.into(),
         (
-            Kind::Words(_) | Kind::Frames | Kind::Files | Kind::Path | Kind::Name | Kind::Pattern,
+            Kind::Words(_)
+            | Kind::Frames
+            | Kind::Files
+            | Kind::Path
+            | Kind::Name
+            | Kind::Pattern
+            | Kind::Steps,
             Value::String(text),
         ) => text.clone(),
         (Kind::Number, Value::Number(number)) => number.to_string(),
@@ -187,13 +194,24 @@ pub fn file(entries: &[ScheduledFault], about: &str) -> String {
     for entry in entries {
         let (at, lasts) = (entry.at.as_millis(), entry.lasts.as_millis());
         let fault = &entry.spec.fault;
-        let _ = write!(
-            out,
-            "\n[[fault]]\nat = \"{at}ms\"\nfor = \"{lasts}ms\"\nfault = \"{fault}\"\n"
-        );
+        out += "\n[[fault]]\n";
+        if !entry.spec.facts().directs_clients {
+            let _ = writeln!(out, "at = \"{at}ms\"\nfor = \"{lasts}ms\"");
+        }
+        let _ = writeln!(out, "fault = \"{fault}\"");
+
         for (name, Chosen(value, _)) in &entry.spec.settings {
             let value = value.replace('\\', "\\\\").replace('"', "\\\"");
-            let _ = writeln!(out, "{name} = \"{value}\"");
+            if name == STEPS {
+                // One step in each line is easier to edit.
+                let _ = writeln!(
+                    out,
+                    "{name} = \"\"\"\n{}\n\"\"\"",
+                    value.replace("; ", "\n")
+                );
+            } else {
+                let _ = writeln!(out, "{name} = \"{value}\"");
+            }
         }
     }
     out

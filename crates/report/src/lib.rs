@@ -25,6 +25,7 @@ mod pictures;
 mod plots;
 mod program;
 mod sections;
+pub mod sequence;
 mod small_page;
 pub mod stacks;
 mod story;

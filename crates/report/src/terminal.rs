@@ -8,7 +8,7 @@ use sandbox_types::disk::LOST_PAGE;
 
 use crate::account::{core, request_words, words};
 use crate::crash_state::{self, Coverage, FailedCopy};
-use crate::{Run, stacks};
+use crate::{Run, sequence, stacks};
 use console::exit::RunVerdict;
 use console::program;
 use console::stdout::shown;
@@ -77,6 +77,9 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     }
     if let Some(tested) = crate::program::tested_states(run) {
         line(out, &format!("  tested: {tested}"))?;
+    }
+    if let Some(sequences) = sequence::of_injections(&run.injections) {
+        line(out, &format!("  played: {sequences}"))?;
     }
     for untested in &run.not_tested {
         line(out, &format!("  not tested: {untested}"))?;
@@ -351,6 +354,7 @@ fn details(account: &Account) -> Vec<String> {
         }
     }
 
+    lines.extend(sequence::lines(account));
     lines.extend(words::logged(account));
     lines.extend(words::other_suspects(account));
     lines.extend(request_words::lines(account));

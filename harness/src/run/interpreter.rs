@@ -17,6 +17,8 @@ use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Request};
 
 use crate::run::histogram::Histogram;
 use crate::run::worker::{Done, Job};
+use cluster::deployment::Pinning;
+use cluster::health::orders::{self, Order};
 use nemesis::Note;
 use records::node::NodeId;
 use records::run::calls::{self, CallValue};
@@ -89,6 +91,8 @@ struct Worker {
     node: NodeId,
     /// Node that gets transactions which only read.
     reader: NodeId,
+    /// `None` if its client chooses among the nodes.
+    pinned: Option<NodeId>,
     open: Option<Open>,
 }
 
@@ -105,6 +109,8 @@ struct Open {
     since: Duration,
     node: NodeId,
     is_final: bool,
+    /// `None` unless a fault has ordered the operation.
+    answer: Option<oneshot::Sender<orders::Answer>>,
 }
 
 /// Interpreter of a run. It owns the history until the run ends.
@@ -115,6 +121,8 @@ pub struct Interpreter {
 
     callers: Vec<Caller>,
     free: VecDeque<usize>,
+    /// Ordered operations that wait for a free worker.
+    ordered: VecDeque<Order>,
     totals: Arc<Totals>,
     phase: Option<Phase>,
     slot: Instant,
@@ -127,19 +135,20 @@ pub struct Interpreter {
 
 impl Interpreter {
     /// Creates an interpreter. `workers` has the job channel of each worker, and the
-    /// node that it asks first.
+    /// way in which it chooses nodes.
     pub fn new(
         began: Instant,
         recorder: Recorder,
-        workers: Vec<(mpsc::UnboundedSender<Job>, NodeId)>,
+        workers: Vec<(mpsc::UnboundedSender<Job>, Pinning)>,
         call_slots: usize,
         totals: Arc<Totals>,
     ) -> Interpreter {
-        let worker = |(number, (jobs, node)): (usize, _)| Worker {
+        let worker = |(number, (jobs, pinning)): (usize, (_, Pinning))| Worker {
             jobs,
             process: number as u64,
-            node,
-            reader: node,
+            node: pinning.first(),
+            reader: pinning.first(),
+            pinned: matches!(pinning, Pinning::Pinned(_)).then(|| pinning.first()),
             open: None,
         };
         let workers: Vec<Worker> = workers.into_iter().enumerate().map(worker).collect();
@@ -157,6 +166,7 @@ impl Interpreter {
                 .collect(),
             workers,
             free,
+            ordered: VecDeque::new(),
             totals,
             phase: None,
             slot: began,
@@ -186,6 +196,7 @@ impl Interpreter {
         mut done: mpsc::UnboundedReceiver<Done>,
         mut notes: mpsc::UnboundedReceiver<Note>,
         mut calls: mpsc::UnboundedReceiver<CallEvent>,
+        mut orders: mpsc::UnboundedReceiver<Order>,
         mut phases: mpsc::UnboundedReceiver<Phase>,
     ) -> Recorder {
         loop {
@@ -213,6 +224,7 @@ impl Interpreter {
                 Some(done) = done.recv() => self.complete(done),
                 Some(call) = calls.recv() => self.call(call),
                 Some(note) = notes.recv() => self.note(note),
+                Some(order) = orders.recv() => self.ordered.push_back(order),
                 phase = phases.recv() => match phase {
                     Some(phase) => {
                         self.slot = Instant::now();
@@ -245,6 +257,10 @@ impl Interpreter {
     /// `None` if that is unknown.
     fn dispatch(&mut self) -> Option<Instant> {
         let mut phase = self.phase.take()?;
+        if !phase.is_final {
+            self.dispatch_orders(&mut phase);
+        }
+
         let mut over = phase.until.is_some_and(|until| Instant::now() >= until);
         let bursts = self.bursts.filter(|_| phase.rate > 0.0 && !phase.is_open);
         let gathering =
@@ -301,6 +317,32 @@ impl Interpreter {
         None
     }
 
+    /// Begins the operations that a fault has ordered, whatever the rate is.
+    fn dispatch_orders(&mut self, phase: &mut Phase) {
+        while !self.free.is_empty()
+            && let Some(Order { request, answer }) = self.ordered.pop_front()
+        {
+            if answer.is_closed() {
+                continue;
+            }
+
+            // Any other worker needs a second client for that node, which may be a new process.
+            let node = request.node.map(NodeId);
+            let has_client = |worker: &usize| self.workers[*worker].pinned == node;
+            let position = self.free.iter().position(has_client);
+            let position =
+                position.or_else(|| (0..self.free.len()).min_by_key(|at| self.free[*at]));
+            let Some(worker) = position.and_then(|position| self.free.remove(position)) else {
+                return;
+            };
+
+            self.invoke(phase, worker, request, None);
+            if let Some(open) = &mut self.workers[worker].open {
+                open.answer = Some(answer);
+            }
+        }
+    }
+
     /// Begins an operation. `due` is the time at which it should have begun, in an open loop.
     fn invoke(&mut self, phase: &mut Phase, number: usize, asked: Request, due: Option<Instant>) {
         let (op, node) = (asked.op, asked.node.map(NodeId));
@@ -345,6 +387,7 @@ impl Interpreter {
             since: due.map_or(time, |due| due.saturating_duration_since(self.began)),
             node: asked,
             is_final: phase.is_final,
+            answer: None,
         });
     }
 
@@ -393,6 +436,12 @@ impl Interpreter {
         let event = self.recorder.append(event, done.ending.revision);
         if let Some(phase) = &mut self.phase {
             phase.generator.update(&event);
+        }
+
+        // The fault may have gone on without the answer.
+        if let Some(answer) = open.answer {
+            let error = event.error.as_deref().unwrap_or_default();
+            let _ = answer.send((kind == Kind::Ok).then_some(()).ok_or_else(|| error.into()));
         }
     }
 

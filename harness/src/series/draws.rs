@@ -22,8 +22,6 @@ const MOST_OF_MACHINE: f64 = 0.6;
 pub struct Draws {
     /// Options of all runs. If they have a swarm, each seed draws its own plan.
     pub options: RunOptions,
-    /// Number of swarms that share the machine, with this one.
-    pub sharers: usize,
     /// Findings whose needs most episodes leave out.
     pub avoids: Vec<Avoidance>,
     /// Shortest time that a run needed beyond its plan. The first runs may need more, to build programs.
@@ -71,7 +69,6 @@ impl Draws {
         Draws {
             _setups: options.share_setups(),
             options,
-            sharers: 1,
             avoids: Vec::new(),
             around: None,
             has_searched: false,
@@ -115,7 +112,8 @@ impl Draws {
         slot.running.is_empty()
             || self.options.swarm.as_ref().is_some_and(|swarm| {
                 let is_users_choice = swarm.given.contains("jobs");
-                let running = slot.running.len() * if is_users_choice { 1 } else { self.sharers };
+                let sharers = swarm.other_swarms + 1;
+                let running = slot.running.len() * if is_users_choice { 1 } else { sharers };
 
                 (is_users_choice || !slot.is_crowded)
                     && swarm.has_room(running, slot.since_last_start, slot.idle_cpus)

@@ -148,7 +148,7 @@ pub fn freedom(plan: &Plan) -> Freedom {
         drivers,
         has_disk_model: !can.loses_power,
         may_black_out: !is_limited && !void_under.any(|fault| fault.power == Power::Lost),
-        order: ExperimentOrder::GuessFirst,
+        order: ExperimentOrder::GuessPairs,
         ..Freedom::default()
     }
 }

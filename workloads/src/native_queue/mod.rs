@@ -59,12 +59,18 @@ impl QueueAct {
         }
     }
 
-    fn at(self, node: Option<u16>) -> Next {
-        let op = Op::Queue {
+    pub(crate) fn op(self) -> Op {
+        Op::Queue {
             key: QUEUE.into(),
             act: self,
-        };
-        Next::Invoke(Request { op, node })
+        }
+    }
+
+    fn at(self, node: Option<u16>) -> Next {
+        Next::Invoke(Request {
+            op: self.op(),
+            node,
+        })
     }
 }
 

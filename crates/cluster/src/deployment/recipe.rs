@@ -21,6 +21,8 @@ pub enum Theme {
     Disks,
     /// Clocks and stopped processes, with reads on a lease.
     Clocks,
+    /// Generated sequences of steps on a cluster without other load.
+    Sequences,
     /// Hard cases of consensus, step by step.
     Scenarios,
     /// The same, message by message. Only a white box can add it.

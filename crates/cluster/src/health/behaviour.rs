@@ -28,7 +28,7 @@ pub enum Cue {
 }
 
 /// What the nodes have shown.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Behaviour {
     earlier: Kinds,
     seen: Mutex<Seen>,
@@ -65,6 +65,23 @@ impl Behaviour {
     pub fn failures_of(&self, request: &str) -> u32 {
         let count = |kinds: &Kinds| kinds.requests.get(request).copied().unwrap_or(0);
         count(&self.earlier) + count(&lock(&self.seen).kinds)
+    }
+
+    /// Returns true if this run or an earlier episode has played a sequence with this digest.
+    pub fn has_played(&self, digest: u32) -> bool {
+        self.earlier.sequences.contains(&digest)
+            || lock(&self.seen).kinds.sequences.contains(&digest)
+    }
+
+    /// Returns the number of such digests.
+    pub fn played(&self) -> usize {
+        self.earlier.sequences.len() + lock(&self.seen).kinds.sequences.len()
+    }
+
+    /// Returns the most new messages that a situation has had. `None` until a sequence has waited in vain for more.
+    pub fn most_messages(&self, situation: &str) -> Option<u32> {
+        let own = lock(&self.seen).kinds.messages.get(situation).copied();
+        own.max(self.earlier.messages.get(situation).copied())
     }
 
     /// Returns the functions that threads have reached, in this run and in earlier episodes.

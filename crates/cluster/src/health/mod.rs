@@ -3,5 +3,6 @@
 pub mod behaviour;
 pub mod cores;
 pub mod monitor;
+pub mod orders;
 pub mod recovery;
 pub mod serving;

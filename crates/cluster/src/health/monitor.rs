@@ -60,7 +60,10 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
             let pause = (cluster.began().elapsed() / EAGERNESS).clamp(SHORTEST_PAUSE, interval);
             tokio::time::sleep(pause).await;
         } else if began.elapsed() < interval {
-            tick(interval).await;
+            tokio::select! {
+                () = tick(interval) => {}
+                () = cluster.status_wanted.notified() => {}
+            }
         }
     }
 }

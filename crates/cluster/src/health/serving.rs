@@ -1,11 +1,13 @@
 //! Which nodes have served clients, and what scenarios ask of the clients.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Mutex, OnceLock};
 use std::time::Instant;
 
 use crate::Cluster;
+use crate::health::orders::Orders;
+use crate::health::recovery::Problem;
 use records::node::NodeId;
 use records::run::observation::Observation;
 use records::run::run_end::ClientErrors;
@@ -14,6 +16,9 @@ use stdx::sync::lock;
 /// The service of a cluster, and what scenarios ask of its clients.
 #[derive(Default)]
 pub struct Serving {
+    pub orders: Orders,
+    /// Why the cluster has not recovered from a fault that waited for that, and the beginning of the wait.
+    unrecovered: OnceLock<(Problem, Instant)>,
     /// Beginning of the newest write that each node has acknowledged.
     writes: Mutex<BTreeMap<NodeId, Instant>>,
     /// The same for any operation that shows that the node serves.
@@ -142,6 +147,16 @@ impl Serving {
     /// Returns true while the operator waits for that.
     pub fn is_repair_due(&self) -> bool {
         self.is_repair_due.load(Relaxed)
+    }
+
+    /// Notes that the cluster has had its whole time to recover `since` the last heal, and has not recovered.
+    pub fn give_up(&self, problem: Problem, since: Instant) {
+        self.unrecovered.get_or_init(|| (problem, since));
+    }
+
+    /// Returns the arguments of [`Serving::give_up`], if it was called.
+    pub fn unrecovered(&self) -> Option<&(Problem, Instant)> {
+        self.unrecovered.get()
     }
 
     /// Notes that the run was stopped, so that no client will write any more.

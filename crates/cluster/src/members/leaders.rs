@@ -67,6 +67,11 @@ impl MemberControl<'_> {
         }
     }
 
+    /// Lets the monitors ask for each node's status now, and not only at their next turn.
+    pub fn ask_now(self) {
+        self.0.status_wanted.notify_waiters();
+    }
+
     /// Returns the status of each node that replied after `since`.
     pub fn statuses_since(self, since: Instant) -> Vec<(NodeId, NodeStatus)> {
         self.statuses_among(&self.0.nodes(), since)

@@ -101,6 +101,18 @@ impl MemberControl<'_> {
         voters.possible.dedup();
     }
 
+    /// Returns true from a request for a change until the resulting voters are confirmed.
+    pub fn has_unconfirmed_change(self) -> bool {
+        lock(&self.0.voters).asked.is_some()
+    }
+
+    /// Notes that all nodes vote, and have applied the same log. No request can take effect later then.
+    pub fn confirm_all_vote(self) {
+        let mut known = lock(&self.0.voters);
+        known.asked = None;
+        known.voters = None;
+    }
+
     /// Gives a quiet cluster the time to show which configuration is in force. With wide bounds, few cores are a quorum.
     pub async fn let_voters_settle(self) {
         let began = Instant::now();

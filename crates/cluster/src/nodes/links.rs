@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
-use sandbox::links::{Counters, Kinds, LinkBackend, LinkId, Links, Route, Rule};
+use sandbox::links::{Counters, Kinds, LinkBackend, LinkId, Links, MessageWatch, Route, Rule};
 
 use crate::LinkControl;
 use crate::deployment::Deployment;
@@ -38,6 +38,12 @@ impl LinkControl<'_> {
         }
         self.0.cores.note_rule((from, to), &rule);
         self.0.links.want(owner, from.0, to.0, rule);
+    }
+
+    /// Watches the messages on these links.
+    pub fn watch_messages(self, links: &[(NodeId, NodeId)]) -> MessageWatch {
+        let is_wanted = |id: LinkId| links.contains(&(NodeId(id.from), NodeId(id.to)));
+        self.0.links.watch_messages(is_wanted)
     }
 
     /// Returns the sum of all traffic on these links since the run began.

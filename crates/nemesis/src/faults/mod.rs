@@ -14,15 +14,18 @@ mod settings;
 mod spec;
 mod values;
 
+use std::sync::Arc;
+
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
 use cluster::deployment::actions::{Actions, OF_MEMBERS};
+use cluster::health::behaviour::Behaviour;
 use console::closest::no_such;
 use records::node::NodeId;
-use records::plan::TimeLimits;
 use records::plan::layout::Layout;
 use records::plan::promises::Promises;
+use records::plan::{MaxDown, TimeLimits};
 
 mod action;
 mod bad_node;
@@ -58,6 +61,7 @@ mod reset;
 mod rolling_restart;
 mod rot;
 mod scenario;
+mod sequence;
 mod sides;
 mod slow_cpu;
 mod spoiled;
@@ -89,6 +93,7 @@ pub use records::plan::FaultSpec;
 pub use request_point::REQUEST_POINT;
 pub use rot::left_alone;
 pub use scenario::SCENARIO;
+pub use sequence::SEQUENCE;
 pub use services::SERVICE;
 pub use settings::Settings;
 pub use spec::{Kind, Parse, Setting, TARGETS, moment};
@@ -171,6 +176,14 @@ pub struct View {
     pub can_hand_over: bool,
     /// Limits of the database's guarantees.
     pub promises: Promises,
+    /// Whether the harness itself can move the leadership and change the members, without a table of actions.
+    pub is_administered: bool,
+    /// The user's limit on nodes that are down.
+    pub most_down: MaxDown,
+    /// The measurements of this run, and the things that it and earlier episodes have tried.
+    pub behaviour: Arc<Behaviour>,
+    /// Flags and settings that the swarm has drawn.
+    pub drawn_values: Vec<String>,
 }
 
 /// All faults, sorted by name.
@@ -213,6 +226,7 @@ pub static FAULTS: &[Fault] = &[
     reset::RESET,
     rolling_restart::ROLLING_RESTART,
     scenario::SCENARIO,
+    SEQUENCE,
     slow_cpu::SLOW_CPU,
     swizzle::SWIZZLE,
     sync_error::SYNC_ERROR,

@@ -17,6 +17,7 @@ impl View {
         View {
             actions: database.actions.clone(),
             promises: database.promises.clone(),
+            is_administered: database.white_box.is_some(),
             ..View::from(database.layout(size))
         }
     }

@@ -11,6 +11,7 @@ use crate::faults::link_faults::Link;
 use crate::faults::values::{Files, Millis};
 use crate::faults::{Fault, PROGRAM, SERVICE, TARGETS, View, partition};
 use console::pattern::Pattern;
+use records::faults::sequence::{STEPS, Sequence};
 use records::node::NodeId;
 use records::plan::fault_spec::{Role, Value};
 use records::plan::{FaultPlan, FaultSpec};
@@ -104,6 +105,14 @@ impl Settings {
     pub(super) fn number(&self, name: &str) -> Option<u32> {
         match self.get(name)? {
             Value::Number(number) => Some(*number),
+            _ => None,
+        }
+    }
+
+    /// Returns the steps of a sequence. `None` if the fault generates them.
+    pub(super) fn steps(&self) -> Option<&Sequence> {
+        match self.get(STEPS)? {
+            Value::Steps(sequence) => Some(sequence),
             _ => None,
         }
     }

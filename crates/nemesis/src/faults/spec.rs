@@ -80,6 +80,8 @@ pub enum Kind {
     Name,
     /// A regular expression.
     Pattern,
+    /// The steps of a sequence.
+    Steps,
 }
 
 /// The setting `targets`, which most faults have.
@@ -154,9 +156,18 @@ impl Parse for FaultSpec {
                     (None, all) => format!("{fault} has no setting '{name}': it has {all}"),
                 });
             };
-            let wrong = |problem| format!("{}: {name}={text}: {problem}", self.fault);
             let parsed = value.take().map_or_else(|| setting.kind.parse(text), Ok);
-            values.insert(setting.name, value.insert(parsed.map_err(wrong)?).clone());
+            let parsed = parsed.map_err(|problem| match setting.kind {
+                // The problem quotes the one step that is wrong.
+                Kind::Steps => format!("{}: {problem}", self.fault),
+                _ => format!("{}: {name}={text}: {problem}", self.fault),
+            })?;
+
+            // Commands and stored schedules need the steps in one line, without comments.
+            if let Value::Steps(sequence) = &parsed {
+                *text = sequence.to_string();
+            }
+            values.insert(setting.name, value.insert(parsed).clone());
         }
         Ok(Settings {
             fault,
@@ -202,6 +213,7 @@ impl fmt::Display for Kind {
             Kind::Links => f.write_str("links such as leader>f1 or, in a file, n1>n2,n3>n2"),
             Kind::Name => f.write_str("a name"),
             Kind::Pattern => f.write_str("a regular expression"),
+            Kind::Steps => f.write_str("steps such as cut B; write at A; cut A"),
             Kind::Text => f.write_str("words"),
             Kind::Path => f.write_str("a path such as /bucket/log/* or *.json"),
             Kind::Files => f.write_str("files in the data directory such as pg_wal/*"),
@@ -248,6 +260,7 @@ impl Kind {
             }
             Kind::Cut | Kind::Links => cut(value),
             Kind::Pattern => value.to_owned().try_into().map(Value::Pattern),
+            Kind::Steps => value.parse().map(Value::Steps),
             Kind::Text | Kind::Name => Ok(Value::Text(value.into())),
             Kind::Path => match glob::Pattern::new(value) {
                 Ok(pattern) => Ok(Value::Files(Files(Some(pattern)))),

@@ -11,6 +11,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use crate::faults::prelude::*;
 use cluster::health::cores::Standstill;
 use cluster::health::recovery;
+use console::counts::counted;
 use records::run::observation::{Harm, NodeStatus};
 
 /// Pause between two looks for an event.
@@ -24,8 +25,10 @@ const LONGEST_WORK: Duration = Duration::from_secs(2);
 /// Share of the cuts that leave the minority connected. A quorum that is too small shows only if it can form.
 const RIVAL_SIDES: f64 = 0.7;
 
-/// Time of a failover, unless the setting or the system file names one.
+/// Time of a failover, unless the setting or the system file names one, or the run has measured one.
 const USUAL_FAILOVER: Duration = Duration::from_secs(1);
+/// Lowest measured time of a failover that counts. With less, waits would end before any reply.
+const SHORTEST_FAILOVER: Duration = Duration::from_millis(100);
 
 /// Says what a scenario has done to nodes, in a clause for each kind of harm: `paused n1 and n2`.
 pub(super) fn describe_harms(harms: &[(NodeId, Harm)]) -> Vec<String> {
@@ -50,6 +53,21 @@ pub(super) fn describe_harms(harms: &[(NodeId, Harm)]) -> Vec<String> {
     clauses
 }
 
+/// Says what a scenario has done to the traffic on its links, in a clause for each kind of harm.
+pub(super) fn describe_traffic(links: &Counters) -> Vec<String> {
+    let mut clauses = Vec::new();
+    if links.dropped.bytes > 0 {
+        clauses.push(format!("{} dropped", amount(&links.dropped)));
+    }
+    if links.held > 0 {
+        clauses.push(format!("{} bytes held", links.held));
+    }
+    if links.resets > 0 {
+        clauses.push(format!("{} reset", counted(links.resets, "connection")));
+    }
+    clauses
+}
+
 /// The setting `failover`.
 pub(super) const FAILOVER: Setting = Setting::new("failover", Kind::Time, "")
     .about("the usual time of a failover, from which all waits follow");
@@ -57,7 +75,11 @@ pub(super) const FAILOVER: Setting = Setting::new("failover", Kind::Time, "")
 /// Returns the unit of a scenario's times.
 pub(super) fn failover(view: &View, settings: &Settings, rng: &mut StdRng) -> Duration {
     let declared = view.limits.failover.filter(|time| !time.is_zero());
-    (settings.time(FAILOVER.name, rng).or(declared)).unwrap_or(USUAL_FAILOVER)
+    let measured = view.behaviour.failover_time();
+    let measured = measured.map(|time| time.max(SHORTEST_FAILOVER));
+
+    let chosen = settings.time(FAILOVER.name, rng);
+    chosen.or(declared).or(measured).unwrap_or(USUAL_FAILOVER)
 }
 
 /// Leaves the cluster as it is while its core serves nobody, even after the end of the run. A heal would hide that it is

@@ -182,8 +182,17 @@ fn entry(
     };
     let fault = take("fault")?;
     faults::check_name(&fault, &Vec::from_iter(actions::faults(&view.actions)))?;
-    let (at, lasts) = (moment("at", &take("at")?)?, moment("for", &take("for")?)?);
-    let (at, lasts) = (at.mul_f64(scale), lasts.mul_f64(scale));
+
+    // A sequence begins after the one before, and ends with its last step.
+    let row = faults::record(&fault);
+    let mut take_time = |key: &str, of_sequence: Duration| match take(key) {
+        Ok(text) => moment(key, &text).map(|time| time.mul_f64(scale)),
+        Err(_) if row.directs_clients => Ok(of_sequence),
+        Err(missing) => Err(missing),
+    };
+    let at = take_time("at", Duration::ZERO)?;
+    let lasts = take_time("for", row.least_time)?;
+
     let set =
         |spec: FaultSpec, (key, value): (String, _)| spec.with(&key, Chosen(words(value), None));
     let spec = table.into_iter().fold(FaultSpec::plain(&fault), set);

@@ -17,6 +17,8 @@ use records::plan::Plan;
 const LOAD_SHOWS: Duration = Duration::from_millis(1500);
 /// Longest start that may use no CPU time, because its nodes wait for their first election.
 const QUIET_START: Duration = Duration::from_secs(2);
+/// Shortest time between the start of an episode and that of an episode with sequences.
+const BETWEEN_SEQUENCES: Duration = Duration::from_millis(200);
 /// Share of the machine that all episodes may count on beside a heavy load.
 const FULL: f64 = 0.95;
 /// Weight of the latest episode in the average overload.
@@ -61,28 +63,48 @@ impl Swarm {
             return going < self.at_once();
         }
 
+        // Other runs of a campaign count as episodes under load, and must not pile up in the room for sequences.
+        let most = self.sequences_at_once() + self.at_once().max(cores());
+        if self.are_sequences_due() && going < most * (self.other_swarms + 1) {
+            // The clusters of a swarm would otherwise all start and end at the same moment.
+            return since >= BETWEEN_SEQUENCES;
+        }
+        let going = self.under_load(going);
+        if going == 0 {
+            return true;
+        }
+
         let has_heavy_load = !self.profile.admission.reserved.is_empty();
         if has_heavy_load && !self.has_cores(going, self.profile.cores_used()) {
             return false;
         }
 
-        let has_own_core = going < self.at_once().min(cores()) && stagger < QUIET_START;
+        let own_cores = self.cores_for_load() as usize;
+        let has_own_core = going < self.at_once().min(own_cores) && stagger < QUIET_START;
         has_own_core || self.has_lull(going, since, idle_cpus)
     }
 
     /// Returns false if the plan has a heavy load, which must wait until some of the `going` episodes have ended.
     pub fn has_cores_for(&self, plan: &Plan, going: usize) -> bool {
         let needed = self.profile.capacity.cores_for(plan.stimulus.rate);
+        let going = self.under_load(going);
+
         going == 0
+            || plan.stimulus.plays_sequences()
             || self.jobs.is_some()
             || needed.is_none_or(|needed| self.has_cores(going, needed))
+    }
+
+    /// Returns how many of the `going` episodes play no sequences.
+    fn under_load(&self, going: usize) -> usize {
+        going.saturating_sub(self.sequences.running() * (self.other_swarms + 1))
     }
 
     fn has_cores(&self, going: usize, needed: f64) -> bool {
         let reserved = &self.profile.admission.reserved;
         let of_light = going.saturating_sub(reserved.len()) as f64 * self.profile.cores_used();
 
-        of_light + reserved.values().sum::<f64>() + needed <= cores() as f64 * FULL
+        of_light + reserved.values().sum::<f64>() + needed <= self.cores_for_load() * FULL
     }
 
     fn has_lull(&self, going: usize, since: Duration, idle_cpus: f64) -> bool {

@@ -168,6 +168,7 @@ impl Swarm {
                 Theme::Scenarios | Theme::Members | Theme::Cores => {
                     self.profile.length_for_scenarios(failover)
                 }
+                Theme::Sequences => self.length_for_sequences(failover),
                 Theme::Load => self.profile.length(Duration::ZERO),
                 Theme::Tasks => self.profile.length_for_tasks(failover),
                 Theme::InterruptedTasks => self
@@ -186,6 +187,10 @@ impl Swarm {
             }
             plan.stimulus.time = self.episode.unwrap_or(length).min(plan.stimulus.time);
         }
+        if theme == Theme::Sequences {
+            return self.draw_sequences(failover, plan, rng);
+        }
+
         let often = |name| weight(recipe.workloads, name).unwrap_or(1);
         let workload = turn.by_weight(&self.drawn_workloads(), often);
         plan.stimulus.workload = workload.unwrap_or(&plan.stimulus.workload).into();
@@ -307,6 +312,9 @@ impl Swarm {
         let is_alone = recipe.alone > 0.0 && rng.random_bool(recipe.alone);
         let often = |size: u16| match (size, recipe.theme) {
             (2, Theme::Members | Theme::Messages | Theme::Frames | Theme::Cores) => 0,
+            (..=2, Theme::Sequences) => 0,
+            // The smallest cluster costs least, and its majority depends on each remaining node.
+            (3, Theme::Sequences) => 2,
             // Even sizes are rare, and have scenarios of their own.
             (4, Theme::Frames) => 3,
             _ => usize::from((size == 1) == is_alone),

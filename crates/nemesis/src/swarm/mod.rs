@@ -12,6 +12,7 @@ mod episode;
 mod load;
 mod old_data;
 mod profile;
+mod sequences;
 mod shares;
 pub mod sizes;
 mod steering;
@@ -39,6 +40,7 @@ use records::run::seen::{Earlier, Seen};
 
 pub use breadth::Effects;
 pub use profile::{Profile, Usage};
+pub use sequences::Sequences;
 pub use shares::Shares;
 pub use theme::seed;
 
@@ -93,6 +95,8 @@ pub struct Swarm {
     pub episode: Option<Duration>,
     /// Number of episodes at the same time. `None` fits it to the profile.
     pub jobs: Option<usize>,
+    /// Number of other swarms that share the machine.
+    pub other_swarms: usize,
     /// What the episodes so far have measured.
     pub profile: Profile,
     /// What they leave for the next one.
@@ -103,6 +107,8 @@ pub struct Swarm {
     pub effects: Effects,
     /// The time that each theme has had.
     pub shares: Shares,
+    /// The episodes with sequences, beside the other episodes.
+    pub sequences: Sequences,
     /// Names of the flags of a run that the user gave, without dashes.
     pub given: BTreeSet<String>,
 }
@@ -142,6 +148,9 @@ impl Swarm {
                 "measured {measured}: {} at a time",
                 counted(jobs, "episode")
             ),
+            None if self.plays_sequences() => format!(
+                "measured {measured}: sequences get half of the CPU time, and other episodes begin while CPUs are idle"
+            ),
             None => format!("measured {measured}: episodes begin while CPUs are idle"),
         }
     }
@@ -168,6 +177,10 @@ impl Swarm {
         };
         if self.measures() {
             self.profile.add(plan, &seen, usage);
+        }
+        if plan.stimulus.plays_sequences() && !usage.time.is_zero() {
+            let cores = usage.cpu_time.div_duration_f64(usage.time);
+            self.sequences.has_used(cores);
         }
 
         // On little data a task ends at once. Its many effects must not cost it its turn on much data.
@@ -196,10 +209,10 @@ impl Swarm {
                     .filter(|name| faults::scenario_fits(name, self.profile.lacks_roles))
                     .map(move |name| format!("{}:{name}", fault.name))
             });
-        let plain = self
-            .faults
-            .iter()
-            .filter(|name| faults::record(name).scenarios.is_empty());
+        let plain = self.faults.iter().filter(|name| {
+            let fault = faults::record(name);
+            fault.scenarios.is_empty() || fault.directs_clients
+        });
         let idle = plain
             .cloned()
             .chain(scenarios)
@@ -218,8 +231,9 @@ impl Swarm {
         };
 
         // Only an episode that gets a copy's files gives up its own settings, or most would have the same ones.
-        let offered =
-            recipe.and_then(|recipe| self.profile.old_data.offered_copy(seed, recipe.theme));
+        let offered = recipe
+            .filter(|recipe| recipe.theme != Theme::Sequences)
+            .and_then(|recipe| self.profile.old_data.offered_copy(seed, recipe.theme));
         if let Some(copied) = offered {
             let plan = draw(Some(copied));
             if plan.stimulus.load.preload == copied.load.preload {
@@ -250,14 +264,13 @@ impl Swarm {
         self.put_load(&load, &mut plan);
         self.draw_shape(&mut plan, rng);
         self.draw_commands(&mut plan, rng);
-        self.draw_old_data(
-            recipe.map(|recipe| recipe.theme),
-            base.stimulus.time,
-            &mut plan,
-        );
+        if !plan.stimulus.plays_sequences() {
+            let theme = recipe.map(|recipe| recipe.theme);
+            self.draw_old_data(theme, base.stimulus.time, &mut plan);
+        }
 
         plan.stimulus.crash_states = false;
-        if self.saves_states && crate::crash_states::obstacle(&plan).is_none() {
+        if self.is_turn_of_crash_states(&plan) && crate::crash_states::obstacle(&plan).is_none() {
             crate::crash_states::add_to(&mut plan, &self.features);
         }
 

@@ -114,7 +114,8 @@ impl Profile {
         usage.cpu_time = usage.cpu_time.saturating_sub(seconds(once_cpu_s));
 
         // Timeouts with large values say nothing about the rate for small ones.
-        if is_survey || plan.stimulus.load.value_size <= super::sizes::SMALL {
+        let has_small_values = plan.stimulus.load.value_size <= super::sizes::SMALL;
+        if is_survey || has_small_values && !plan.stimulus.plays_sequences() {
             self.capacity
                 .add(plan.stimulus.rate, seen, usage.overloaded);
         }
@@ -137,7 +138,7 @@ impl Profile {
         let is_heavy = self.capacity.cores_for(plan.stimulus.rate).is_some()
             || seen.old_data.is_some_and(|effort| effort.write_s.is_some())
             || plan.stimulus.nemesis.is_empty() && plan.stimulus.nodes > 1;
-        if is_survey || !is_heavy {
+        if is_survey || !is_heavy && !plan.stimulus.plays_sequences() {
             // A busy machine stretches an episode. It would then seem cheap, and still more of them would run.
             // Only the survey runs alone, and it outlasts its plan on purpose.
             let calm = plan.stimulus.time.mul_f64(STRETCH) + self.start();
@@ -166,6 +167,11 @@ impl Profile {
     /// Returns the most episodes at a time, however little CPU time they use.
     pub(super) fn most_at_once(&self) -> usize {
         self.most(cores(), memory::total().unwrap_or(u64::MAX))
+    }
+
+    /// Returns the most episodes that fit into the machine's memory.
+    pub(super) fn fit_into_memory(&self) -> usize {
+        self.fit_into(memory::total().unwrap_or(u64::MAX))
     }
 
     /// Returns the share of its drawn load that an episode of this length gets.
@@ -269,9 +275,12 @@ impl Profile {
     }
 
     fn most(&self, cores: usize, memory: u64) -> usize {
+        self.fit_into(memory).clamp(1, PER_CORE * cores)
+    }
+
+    fn fit_into(&self, memory: u64) -> usize {
         // A larger cluster than those so far may come.
-        let by_memory = memory / (2 * self.memory).max(1);
-        (by_memory as usize).clamp(1, PER_CORE * cores)
+        (memory / (2 * self.memory).max(1)) as usize
     }
 
     /// Describes the measurements.

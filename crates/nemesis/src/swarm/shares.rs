@@ -3,6 +3,7 @@
 //! Shares count time and not episodes, because an episode of scenarios lasts as long as three others.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
@@ -46,9 +47,15 @@ const BLIND_WAITS: u32 = 8;
 /// Mixed into the seed, so that this choice is independent of the others.
 const SALT: u64 = 0x0074_6865_6d65;
 
-/// Seconds that each theme has had, divided by its weight at that time.
+/// The time that the episodes so far have had.
 #[derive(Clone, Debug, Default)]
-pub struct Shares(BTreeMap<Theme, f64>);
+pub struct Shares {
+    /// Seconds that each theme has had, divided by its weight at that time.
+    themes: BTreeMap<Theme, f64>,
+    /// Planned time of the episodes under load that have tested crash states, and of those that have not.
+    with_states: Duration,
+    without_states: Duration,
+}
 
 impl Swarm {
     /// Returns the recipe for the episode of a seed. `None` for the survey.
@@ -57,6 +64,9 @@ impl Swarm {
             return None;
         }
 
+        if self.are_sequences_due() {
+            return Some(usual(Theme::Sequences));
+        }
         if self.measures() && !self.untried_basics().is_empty() {
             return Some(usual(Theme::Breadth));
         }
@@ -117,7 +127,12 @@ impl Swarm {
         let jitter_s = (8 * self.profile.least() + 2 * self.profile.extra()).as_secs_f64();
 
         let due = self.recipes(base).into_iter().map(|(recipe, weight)| {
-            let had = self.shares.0.get(&recipe.theme).copied().unwrap_or(0.0);
+            let had = self
+                .shares
+                .themes
+                .get(&recipe.theme)
+                .copied()
+                .unwrap_or(0.0);
             (
                 recipe,
                 had + rng.random_range(0.0..jitter_s) / f64::from(weight),
@@ -127,15 +142,31 @@ impl Swarm {
             .map_or(usual(Theme::All), |(recipe, _)| recipe)
     }
 
+    /// Returns true if an episode may test crash states.
+    ///
+    /// They test the disk of one node, and take up to half of their episode's time. A single server fails mostly by its
+    /// disk, so all its episodes test them. On a replicated database, half of the episodes under load do.
+    pub(super) fn is_turn_of_crash_states(&self, plan: &Plan) -> bool {
+        let is_due = self.shares.with_states <= self.shares.without_states;
+
+        self.saves_states && !plan.stimulus.plays_sequences() && (is_due || !self.plays_sequences())
+    }
+
     /// Counts the planned time of an episode towards its theme, this many times.
     pub(super) fn charge(&mut self, theme: Theme, plan: &Plan, times: u32) {
+        if plan.stimulus.crash_states {
+            self.shares.with_states += plan.stimulus.time;
+        } else if theme != Theme::Sequences {
+            self.shares.without_states += plan.stimulus.time;
+        }
+
         let time = times * (plan.stimulus.time + self.profile.extra());
         let mut recipes = self.recipes(plan).into_iter();
         let weight = recipes
             .find(|(recipe, _)| recipe.theme == theme)
             .map_or(1, |(_, weight)| weight);
 
-        *self.shares.0.entry(theme).or_default() += time.as_secs_f64() / f64::from(weight);
+        *self.shares.themes.entry(theme).or_default() += time.as_secs_f64() / f64::from(weight);
     }
 
     fn can_act(&self, theme: Theme) -> bool {

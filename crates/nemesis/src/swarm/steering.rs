@@ -35,6 +35,7 @@ impl Swarm {
         kinds.states.clone_from(&tried.crash_states);
         kinds.damage.clone_from(&tried.damage);
         kinds.requests.clone_from(&tried.requests);
+        kinds.sequences.clone_from(&tried.sequences);
         for (name, holds) in &tried.functions {
             kinds.functions.entry(name.clone()).or_default().holds = *holds;
         }
@@ -81,6 +82,7 @@ impl Swarm {
 
         let is_attempt = self.goes_by_effect(theme);
         self.charge(theme, plan, times);
+        self.sequences.begins(theme, plan);
         self.effects.begins(plan, is_attempt, times);
 
         let cores = self.profile.capacity.cores_for(plan.stimulus.rate);
@@ -96,6 +98,7 @@ impl Swarm {
         figures: &[FaultFigures],
     ) -> BTreeMap<String, u32> {
         self.profile.admission.ended(plan.stimulus.seed);
+        self.sequences.ended(plan);
 
         // The episodes of a white box do not depend on the order of their ends.
         if !self.measures() {
@@ -125,6 +128,17 @@ impl Swarm {
             return false;
         }
 
+        // Sequences can do without crashes and power losses, but not without their other steps or their three nodes.
+        if self.are_sequences_due() {
+            let is_of_crashes = |name: &String| {
+                let fault = faults::record(name);
+                fault.ends_nodes && !fault.directs_clients
+            };
+            return !needs.faults.is_empty()
+                && needs.faults.iter().all(is_of_crashes)
+                && self.avoid_faults(&needs.faults, base);
+        }
+
         let avoids_size = needs.nodes.is_some_and(|needed| {
             retain_some(&mut self.sizes, |size| usize::from(*size) != needed)
         });
@@ -149,7 +163,9 @@ impl Swarm {
 
     fn avoid_faults(&mut self, needed: &BTreeSet<String>, base: &mut Plan) -> bool {
         let mut kept = std::mem::take(&mut self.faults);
-        let is_avoided = retain_some(&mut kept, |name| !self.is_needed(name, needed, base));
+        let is_avoided = retain_some(&mut kept, |name| {
+            faults::record(name).directs_clients || !self.is_needed(name, needed, base)
+        });
         self.faults = kept;
         self.untried_actions
             .retain(|name| self.faults.contains(name));

@@ -6,9 +6,10 @@ mod injected;
 mod kinds;
 pub mod names;
 pub mod schedule;
+pub mod sequence;
 mod table;
 
-use crate::plan::Plan;
+use crate::plan::{Plan, Stimulus};
 
 pub use injected::{DamagedFile, cuts_ns, damaged_files, may_have_damaged, took_power};
 pub use kinds::{Capability, Family, Hatch, Power, Reported};
@@ -67,6 +68,8 @@ pub struct Facts {
     pub has_shapes: bool,
     /// Whether it plays scenarios, which wait for events and end with their last step.
     pub is_scenario: bool,
+    /// Whether it orders the clients' operations itself, on a cluster without other load and without other faults.
+    pub directs_clients: bool,
 }
 
 impl Facts {
@@ -99,6 +102,13 @@ pub fn find(name: &str) -> Option<&'static Facts> {
 /// Returns the facts about a fault. Each name that is not in the table is that of an operator action.
 pub fn of(name: &str) -> &'static Facts {
     find(name).unwrap_or(&ACTION)
+}
+
+impl Stimulus {
+    /// Returns true if the run plays sequences. Its clients then work only when a step says so.
+    pub fn plays_sequences(&self) -> bool {
+        self.nemesis.iter().any(|name| of(name).directs_clients)
+    }
 }
 
 impl Plan {

@@ -2,6 +2,7 @@
 //!
 //! A journal names an experiment only by its number. So these functions must keep refusing what they refuse.
 
+use super::sequence::Sequence;
 use super::{FAILPOINT, LINK_SCENARIO, NEW_MEMBERS, PARTITION, PAUSE, PROGRAM, SERVICE, TARGETS};
 use crate::plan::ScheduledFault;
 use crate::plan::fault_spec::{self, Chosen, FaultSpec, Role, Shape, Value};
@@ -151,7 +152,9 @@ fn suits(spec: &FaultSpec, group_size: u16, layout: &Layout) -> bool {
         return false;
     }
 
-    if fault.name == FAILPOINT.name {
+    if let Some(sequence) = Sequence::of_spec(spec) {
+        sequence.least_nodes() <= usize::from(group_size)
+    } else if fault.name == FAILPOINT.name {
         let needs_peer =
             is("then", PARTITION.name) && !has_link || is("phase", "failover") && group_size < 2;
         !needs_peer && !is("phase", "action") && spec.text("action").is_none_or(str::is_empty)

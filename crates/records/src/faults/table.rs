@@ -42,6 +42,7 @@ pub static ALL: &[&Facts] = &[
     &RESET,
     &ROLLING_RESTART,
     &SCENARIO,
+    &SEQUENCE,
     &SLOW_CPU,
     &SWIZZLE,
     &SYNC_ERROR,
@@ -65,6 +66,7 @@ const USUAL: Facts = Facts {
     has_targets: true,
     has_shapes: false,
     is_scenario: false,
+    directs_clients: false,
     without_effect: None,
     errors: &[],
     reported: None,
@@ -472,6 +474,21 @@ pub const SCENARIO: Facts = Facts {
     ends_nodes: true,
     has_targets: false,
     is_scenario: true,
+    ..USUAL
+};
+
+pub const SEQUENCE: Facts = Facts {
+    name: "sequence",
+    about: "generate and play short sequences of partitions, crashes, writes and actions on an otherwise idle cluster",
+    style: (Family::Cut, Hatch::Dots),
+    power: Power::AsKill,
+    needs: Capability::Links,
+    least_nodes: (3, "fewer than three nodes have only one majority"),
+    without_effect: Some("no step blocked a message, stopped a node or completed an action"),
+    ends_nodes: true,
+    has_targets: false,
+    is_scenario: true,
+    directs_clients: true,
     ..USUAL
 };
 

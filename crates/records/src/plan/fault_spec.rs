@@ -10,6 +10,7 @@ use sandbox_types::links::Kinds;
 use serde::{Deserialize, Serialize};
 
 use crate::built_in::frames::kind_named;
+use crate::faults::sequence::Sequence;
 use crate::faults::{self, Facts};
 use crate::node::NodeId;
 use stdx::word::word_enum;
@@ -114,6 +115,7 @@ pub enum Value {
     Frames(Frames),
     Files(Files),
     Pattern(console::pattern::Pattern),
+    Steps(Sequence),
     /// Groups that cannot reach each other.
     Cut(Vec<Vec<Role>>),
     /// Pairs of a sender and a receiver.

@@ -24,6 +24,7 @@ use sandbox_types::disk::DiskModel;
 use serde::{Deserialize, Serialize};
 use workloads::allowances::Allowances;
 use workloads::lasting;
+use workloads::ordered::Ordered;
 
 use crate::plan::layout::{Layout, Service};
 use crate::plan::promises::{Promises, Quorum};
@@ -237,6 +238,17 @@ impl Plan {
         match workloads::find(&self.stimulus.workload) {
             Some(workload) => lasting::obstacle(workload, &self.for_workload()),
             None => Some("commands are the only load"),
+        }
+    }
+
+    /// Returns the kind of operations that sequences can order.
+    ///
+    /// # Errors
+    /// The load allows none. The text is the reason, as a clause.
+    pub fn ordered_operations(&self) -> Result<Ordered, &'static str> {
+        match workloads::find(&self.stimulus.workload) {
+            Some(workload) => Ordered::of(workload, &self.for_workload()),
+            None => Err("commands are the only load"),
         }
     }
 

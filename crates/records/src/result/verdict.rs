@@ -40,9 +40,12 @@
 //! | `led_by`, `dropped_by` | the leader that created the entry; the nodes that dropped it |
 //! | `beyond` | why the replication mode forbids this loss; `null` if the loss is allowed |
 
+use std::collections::BTreeMap;
+
 use checker::{AnomalyKind, Valid, Verdict};
 use serde::{Deserialize, Serialize};
 
+use crate::faults::sequence::Form;
 use crate::result::account::Incident;
 use crate::result::excuse::Excused;
 use crate::result::failure::RunFailure;
@@ -215,6 +218,9 @@ pub struct FaultFigures {
     pub injections: u64,
     /// Number of these that had a measured effect.
     pub with_effect: u64,
+    /// The same by their kind, if the faults are sequences.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub sequences: BTreeMap<Form, u64>,
     /// Longest outage that began during such a fault, in milliseconds.
     pub longest_outage_ms: f64,
     /// Total length of all outages that began during such faults, in milliseconds.

@@ -36,9 +36,7 @@ pub struct StoredRun {
 impl StoredRun {
     /// Returns true if some node has claimed to lead.
     pub fn has_leader(&self) -> bool {
-        self.observations.iter().any(|observation| {
-            matches!(observation, Observation::Status { status: Some(status), .. } if status.role.leads())
-        })
+        crate::run::observation::has_leader(&self.observations)
     }
 
     /// Reads a run's folder. Only the plan and the history are required.

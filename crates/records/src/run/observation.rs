@@ -232,6 +232,13 @@ pub enum ActionOutcome {
     Failed(String),
 }
 
+/// Returns true if some node has claimed to lead.
+pub fn has_leader(observations: &[Observation]) -> bool {
+    observations.iter().any(|observation| {
+        matches!(observation, Observation::Status { status: Some(status), .. } if status.role.leads())
+    })
+}
+
 impl ActionRun {
     /// Returns its time.
     pub fn time_ns(&self) -> Range<u64> {

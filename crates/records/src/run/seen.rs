@@ -11,6 +11,9 @@ use crate::run::old_data::Effort;
 /// Name of the file in the run's folder.
 pub const FILE: &str = "seen.json";
 
+/// Most digests of sequences that a search remembers. Each episode gets a copy, so a longer list begins anew.
+pub const MOST_SEQUENCES: usize = 50_000;
+
 /// Kinds of behaviour that the nodes have shown.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
@@ -28,6 +31,12 @@ pub struct Kinds {
     /// Number of failed requests, by means and kind: `refuse: PUT /data/*`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, u32>,
+    /// Digests of the sequences that were played, and of the pairs of a step and a drawn value in them.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub sequences: BTreeSet<u32>,
+    /// Most new messages that a link has carried in each situation in which a sequence once waited for more.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub messages: BTreeMap<String, u32>,
     /// Number of faults that waited for a request although none had ever passed the proxy.
     #[serde(skip_serializing_if = "is_zero")]
     pub blind_waits: u32,
@@ -61,6 +70,14 @@ impl Kinds {
     pub fn add(&mut self, other: Kinds) {
         self.steps.extend(other.steps);
         self.lines.extend(other.lines);
+        self.sequences.extend(other.sequences);
+        if self.sequences.len() > MOST_SEQUENCES {
+            self.sequences.clear();
+        }
+        for (situation, count) in other.messages {
+            let most = self.messages.entry(situation).or_default();
+            *most = count.max(*most);
+        }
         self.blind_waits += other.blind_waits;
         for (name, had_effect) in other.faults {
             *self.faults.entry(name).or_default() |= had_effect;

@@ -248,6 +248,15 @@ pub enum ExperimentOrder {
     WholeRunFirst,
     /// It tries the suspect alone first, continues earlier counts, and asks what a file lacks.
     GuessFirst,
+    /// The same, and it also tries pairs of the last faults before it confirms the whole run.
+    GuessPairs,
+}
+
+impl ExperimentOrder {
+    /// Returns true if the examination begins with guesses.
+    pub fn guesses(self) -> bool {
+        self != ExperimentOrder::WholeRunFirst
+    }
 }
 
 impl Record {

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
-use crate::run::seen::Kinds;
+use crate::run::seen::{Kinds, MOST_SEQUENCES};
 
 /// Most entries of each list that a night takes over. A longer list begins anew, which keeps the journal small.
 const MOST: usize = 5_000;
 
-/// The combinations, functions, disk steps and requests that episodes have tried.
+/// The combinations, functions, disk steps, requests and sequences that episodes have tried.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Tried {
@@ -32,6 +32,9 @@ pub struct Tried {
     /// Number of failed requests, by means and kind.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub requests: BTreeMap<String, u32>,
+    /// Digests of the sequences that were played.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub sequences: BTreeSet<u32>,
 }
 
 /// Pairs each fault of a plan with its workload, its size, its other faults and its settings: `kill + 3 nodes`.
@@ -83,6 +86,7 @@ impl Tried {
             crash_states: seen.states.clone(),
             damage: seen.damage.clone(),
             requests: seen.requests.clone(),
+            sequences: seen.sequences.clone(),
         }
     }
 
@@ -103,6 +107,7 @@ impl Tried {
 
     fn merge(&mut self, other: &Tried, combine: fn(u32, u32) -> u32) {
         self.combinations.extend(other.combinations.iter().cloned());
+        self.sequences.extend(&other.sequences);
 
         for (ours, theirs) in [
             (&mut self.faults, &other.faults),
@@ -123,6 +128,9 @@ impl Tried {
     pub fn begin_night(&mut self) {
         if self.combinations.len() > MOST {
             self.combinations.clear();
+        }
+        if self.sequences.len() > MOST_SEQUENCES {
+            self.sequences.clear();
         }
 
         for counts in [

@@ -11,7 +11,7 @@ use checker::terminal;
 
 use crate::account::words;
 use crate::crash_state::{FailedCopy, has_cause};
-use crate::{cause, story};
+use crate::{cause, sequence, story};
 use console::markdown::{block, cell, code};
 use records::PLOTS;
 use records::faults;
@@ -226,6 +226,7 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
             .as_deref()
             .map(quotation)
             .unwrap_or_default(),
+        sequence::markdown(account),
         picture,
     ])
 }

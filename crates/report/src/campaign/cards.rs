@@ -89,6 +89,7 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Markup
             }
             @if let Some(account) = &cleared {
                 (story::opening(account, &headline, proven(finding)))
+                (crate::sequence::html(account))
                 (story::illustration(account))
                 (crash_state::html::replay(replay.as_deref()))
             } @else {

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::sequence;
 use crate::units::{bytes, count, counted};
 use records::result::verdict::Figures;
 use records::series::record::Record;
@@ -19,6 +20,7 @@ pub fn work(runs: &[&Record]) -> Option<String> {
 
     let served: u64 = all.iter().map(|run| run.ok + run.mismatches).sum();
     let mut parts = vec![counted(served, "successful operation"), faults(&all)];
+    parts.extend(sequence::of_figures(all.iter().flat_map(|run| &run.faults)));
     parts.extend(crash_states(&all));
     parts.extend(load(&all));
 

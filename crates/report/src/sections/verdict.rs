@@ -71,6 +71,7 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
             h1 { strong { (headline(data)) ":" } " " (what) }
             (story::opening(account, &what, None))
         }
+        (crate::sequence::html(account))
         (story::illustration(account))
         (crash_state::html::replay(replay.as_deref()))
         (story::to_copy(&command))
@@ -137,6 +138,7 @@ fn remarks(data: &Data<'_>) -> Markup {
     html! {
         @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.run.valid)) } }
         @for note in &run.notes { p class=(class) { (note) } }
+        @if let Some(sequences) = crate::sequence::of_injections(&run.injections) { p.note { "The run played " (sequences) "." } }
         @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
     }
 }

@@ -15,6 +15,7 @@ use crate::links::queue::{Parcel, Queue, Timing};
 use crate::links::rule::Rule;
 use crate::links::socket::{ReadHalf, WriteHalf, write_timed};
 use crate::links::stats::Fate;
+use crate::links::watch::Write;
 
 /// Size of the read buffer in bytes. It grows if a single frame is longer. When it is full, the
 /// sender has to wait.
@@ -84,6 +85,8 @@ pub(super) struct Forwarder<'a> {
     /// True if this direction belongs to the side that dialled. A reset rule then also resets idle
     /// connections.
     dialler: bool,
+    /// Number by which a watch distinguishes this connection from others.
+    connection: u64,
 }
 
 impl<'a> Forwarder<'a> {
@@ -107,6 +110,7 @@ impl<'a> Forwarder<'a> {
             ended: false,
             known: false,
             dialler: true,
+            connection: rand::random(),
         }
     }
 
@@ -307,7 +311,7 @@ impl<'a> Forwarder<'a> {
             () = wait => {}
             read = self.from.read(&mut self.buffer[self.end..]), if room => match read {
                 Ok(0) => self.ended = true,
-                Ok(len) => self.end += len,
+                Ok(len) => self.received(len),
                 Err(_) => return Err(Broken),
             },
         }
@@ -498,10 +502,20 @@ impl<'a> Forwarder<'a> {
             _ = self.rule.changed() => return None,
             read = self.from.read(&mut self.buffer[self.end..]) => read,
         };
-        if let Ok(len) = read {
-            self.end += len;
+        if let Ok(len @ 1..) = read {
+            self.received(len);
         }
         Some(read)
+    }
+
+    /// Takes the bytes that a read has put into the buffer.
+    fn received(&mut self, bytes: usize) {
+        self.end += bytes;
+        self.line.saw(Write {
+            connection: self.connection,
+            bytes,
+            end: None,
+        });
     }
 
     /// Moves the remaining bytes to the front of the buffer.

@@ -15,6 +15,7 @@ use crate::links::packets::Shortcut;
 use crate::links::rule::Rule;
 use crate::links::socket::{Listener, Stream};
 use crate::links::stats::LinkStats;
+use crate::links::watch::{Watcher, Write};
 use crate::util::sync::lock;
 
 /// Maximum time to connect to a target. All targets are on this machine, so a running one accepts
@@ -35,6 +36,7 @@ pub(super) struct Link {
     pub(super) ledger: LinkStats,
     /// The kernel's way for packets while the link is healthy, if there is one.
     pub(super) shortcut: OnceLock<Shortcut>,
+    watcher: Mutex<Option<Arc<Watcher>>>,
 }
 
 impl Link {
@@ -45,6 +47,29 @@ impl Link {
             wanted: Mutex::default(),
             ledger: LinkStats::new(),
             shortcut: OnceLock::new(),
+            watcher: Mutex::default(),
+        }
+    }
+
+    /// Shows all further writes to a watcher, or to none.
+    pub(super) fn set_watcher(&self, watcher: Option<Arc<Watcher>>) {
+        *lock(&self.watcher) = watcher;
+
+        // The watcher would miss the packets that the kernel forwards.
+        if let Some(shortcut) = self.shortcut.get().filter(|_| self.is_watched()) {
+            shortcut.close();
+        }
+    }
+
+    pub(super) fn is_watched(&self) -> bool {
+        lock(&self.watcher).is_some()
+    }
+
+    /// Shows a write to the watcher, which may change the rule.
+    pub(super) fn saw(&self, write: Write) {
+        let watcher = lock(&self.watcher).clone();
+        if let Some(watcher) = watcher {
+            watcher.saw(self.id, write);
         }
     }
 

@@ -22,6 +22,7 @@ mod socket;
 #[cfg(test)]
 mod tests;
 mod thread;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -40,6 +41,7 @@ pub use crate::links::frame::Frame;
 pub use crate::links::impairment::{Impairment, Probability};
 pub use crate::links::rule::{Kinds, Rule};
 pub use crate::links::stats::FrameRecord;
+pub use crate::links::watch::MessageWatch;
 pub use sandbox_types::links::{LinkBackend, LinkId};
 
 /// The address at which a link's proxy listens, and the address to which it forwards.
@@ -201,6 +203,14 @@ impl Links {
         self.lines
             .get(&LinkId { from, to })
             .map(|(_, line)| line.rule.borrow().clone())
+    }
+
+    /// Watches the messages on the links for which `is_wanted` returns true. A link has only one watch at a time.
+    pub fn watch_messages(&self, is_wanted: impl Fn(LinkId) -> bool) -> MessageWatch {
+        let lines = self.lines.values().map(|(_, line)| line);
+        MessageWatch::start(&Vec::from_iter(
+            lines.filter(|line| is_wanted(line.id)).cloned(),
+        ))
     }
 
     /// Removes the rules of all owners from all links.

@@ -20,6 +20,7 @@ mod own_words;
 mod requests;
 mod run;
 mod scene;
+mod sequence;
 pub mod stacks;
 mod suspect;
 mod transactions;
@@ -70,6 +71,7 @@ pub fn of(run: &Run, incident: &Incident) -> Account {
         earlier_faults: before.len() - faults.len(),
         later_faults: later.len(),
         next_fault: later.first().map(|window| faults::describe(run, window)),
+        sequence: sequence::before(run, incident),
         processes: processes(run, &faults, certain_ns),
         faults,
         losses: losses::before(run, incident),

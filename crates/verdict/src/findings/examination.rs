@@ -167,7 +167,7 @@ impl Examination {
         }
         let plans = originals::first_plans(reproducer, failure);
 
-        if reproducer.freedom.order == ExperimentOrder::GuessFirst {
+        if reproducer.freedom.order.guesses() {
             self.origin
                 .get_or_insert_with(|| digest(reproducer, failure));
 
@@ -435,7 +435,7 @@ impl Examination {
     fn close_answered(&mut self) {
         while let Some(position) = self.open.iter().position(|open| self.is_answered(open)) {
             let experiment = self.open.remove(position);
-            if self.order() == ExperimentOrder::GuessFirst {
+            if self.order().guesses() {
                 self.closed.push(experiment.clone());
                 self.closed
                     .drain(..self.closed.len().saturating_sub(MOST_CLOSED));
@@ -460,7 +460,7 @@ impl Examination {
             && rate.tries == ROUND
             && rate.share() <= experiment.baseline.share();
 
-        experiment.wanted() == 0 || is_no_better && self.order() == ExperimentOrder::GuessFirst
+        experiment.wanted() == 0 || is_no_better && self.order().guesses()
     }
 
     fn best_original(&self) -> Option<usize> {
@@ -670,7 +670,9 @@ impl Examination {
         let reduction = self
             .next_reduction(&smallest.plan.stimulus, &freedom)
             .filter(|(reduction, _)| {
-                self.claims.is_some() || !reduction.is_detail() && !self.is_due_for_controls()
+                self.claims.is_some()
+                    || reduction.changes_steps()
+                    || !reduction.is_detail() && !self.is_due_for_controls()
             });
         let is_rare = self.is_measured && self.measured.share() < self.wanted_share();
         let tripled =
@@ -781,7 +783,14 @@ impl Examination {
         stimulus: &Stimulus,
         freedom: &Freedom,
     ) -> Option<(Reduction, Stimulus)> {
-        Reduction::all(stimulus, freedom)
+        // A step that was needed in a longer sequence is probably still needed, so the untested steps come first.
+        let mut reductions = Reduction::all(stimulus, freedom);
+        reductions.sort_by_cached_key(|reduction| {
+            let mut rejected = self.rejected.iter();
+            rejected.any(|earlier| reduction.repeats_change_of(earlier))
+        });
+
+        reductions
             .into_iter()
             .filter(|reduction| !self.rejected.contains(reduction))
             .filter(|reduction| !(self.has_tripled && reduction.selects_faults()))

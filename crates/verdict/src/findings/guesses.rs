@@ -1,4 +1,5 @@
-//! The smallest runs that the account of a failure suggests: the suspected fault alone, on the fewest nodes.
+//! The smallest runs that the account of a failure suggests: the suspected fault alone, on the fewest nodes, and then
+//! pairs of faults.
 //!
 //! A right guess saves all the shrinking. A wrong one costs two short runs.
 
@@ -15,12 +16,14 @@ use records::faults::{CRASH_POINT, POWER_LOSS, SERVICE, TARGETS};
 use records::plan::fault_spec::{Chosen, Shape};
 use records::plan::{FaultSpec, ScheduledFault, Stimulus};
 use records::result::account::{Account, Fault};
-use records::series::record::{Freedom, Reproducer};
+use records::series::record::{ExperimentOrder, Freedom, Reproducer};
 use stdx::clock::whole_seconds;
 use stdx::word::Word as _;
 
-/// Most guesses from one run.
+/// Most guesses at a single fault from one run.
 pub(super) const MOST: usize = 8;
+/// Numbers of faults for which each pair is a guess.
+const FOR_PAIRS: std::ops::RangeInclusive<usize> = 3..=4;
 /// Settings and length of a power loss that takes all it can. Syncs hang before it, so that a reply can overtake one.
 const ONE_LOSS: (&str, Duration) = (
     "loss=all:hang=100ms:loop=no:restart=at-once",
@@ -40,6 +43,42 @@ pub(super) fn all(
     reproducer: &Reproducer,
     failure: &RunFailure,
 ) -> Vec<Stimulus> {
+    // The cluster has recovered after each earlier sequence.
+    if whole.plays_sequences() {
+        let last = whole.schedule.last().cloned();
+        return Vec::from_iter(last.map(|last| reduction::with_faults(whole, vec![last])));
+    }
+
+    let mut guesses = single_faults(whole, reproducer, failure);
+    if reproducer.freedom.order == ExperimentOrder::GuessPairs {
+        guesses.extend(pairs(whole));
+    }
+    guesses
+}
+
+/// Returns a run for each pair of a few faults. A failed run often waits a long time for a recovery, but a run that passes
+/// is short. So all pairs cost less than the failed runs with which the whole plan would be confirmed and halved.
+fn pairs(whole: &Stimulus) -> Vec<Stimulus> {
+    let faults = &whole.schedule;
+    if !FOR_PAIRS.contains(&faults.len()) {
+        return Vec::new();
+    }
+
+    let mut pairs = Vec::new();
+    for distance in 1..faults.len() {
+        pairs.extend(faults.iter().zip(&faults[distance..]).rev());
+    }
+    // Two faults of one kind often exhaust the replicas that make up for the first.
+    pairs.sort_by_key(|(first, second)| first.spec.fault != second.spec.fault);
+
+    let plans = pairs.into_iter().filter_map(|(first, second)| {
+        let pair = reduction::with_faults(whole, vec![first.clone(), second.clone()]);
+        reduction::without_idle_time(&pair)
+    });
+    plans.collect()
+}
+
+fn single_faults(whole: &Stimulus, reproducer: &Reproducer, failure: &RunFailure) -> Vec<Stimulus> {
     let Some((account, began_ns)) = failure.account.as_deref().zip(reproducer.faults_began_ns)
     else {
         return Vec::new();

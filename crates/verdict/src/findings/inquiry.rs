@@ -290,9 +290,7 @@ impl Inquiry {
 
             (Stage::Cure, _) => self.gap = Some(Gap::Undecided),
 
-            (Stage::Inspect, _)
-                if self.spared.is_some() && self.order == ExperimentOrder::GuessFirst =>
-            {
+            (Stage::Inspect, _) if self.spared.is_some() && self.order.guesses() => {
                 self.stage = Stage::Names;
             }
             (Stage::Names, _) => {
@@ -366,8 +364,7 @@ impl Inquiry {
             .and_then(|inspected| inspected.inspection.crash.as_ref());
         let is_one_bug = |file: &str, other: &str| {
             culprits::is_same_kind(file, other)
-                || self.order == ExperimentOrder::GuessFirst
-                    && same_code::writes_both(crash, file, other)
+                || self.order.guesses() && same_code::writes_both(crash, file, other)
         };
         let are_alike = |left: &[String], right: &[String]| {
             left.iter()
@@ -391,9 +388,10 @@ impl Inquiry {
 
     /// Returns true if it has just learned all that tells its culprits apart.
     fn is_ready_to_part(&self) -> bool {
-        match self.order {
-            ExperimentOrder::WholeRunFirst => self.stage == Stage::Inspect,
-            ExperimentOrder::GuessFirst => self.stage == Stage::Names,
+        if self.order.guesses() {
+            self.stage == Stage::Names
+        } else {
+            self.stage == Stage::Inspect
         }
     }
 

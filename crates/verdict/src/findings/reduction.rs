@@ -9,6 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use records::faults::schedule;
+use records::faults::sequence::{STEPS, Sequence, Smaller};
 use records::plan::{MaxDown, ScheduledFault, Stimulus};
 use records::series::record::Freedom;
 use stdx::clock::whole_seconds;
@@ -34,6 +35,8 @@ pub enum Reduction {
     OnlyCrashes,
     /// Drop the faults at these positions.
     DropFaults(Range<usize>),
+    /// Play a smaller sequence wherever the plan has this one.
+    Steps(Sequence, Smaller),
     /// Cut off the time before the first fault and after the last one.
     IdleTime,
     /// Use this many nodes.
@@ -70,12 +73,21 @@ impl Reduction {
             all.extend(starts.map(|from| Reduction::DropFaults(from..faults.min(from + part))));
         }
 
+        for sequence in sequences(stimulus) {
+            let smaller = sequence.smaller().into_iter();
+            all.extend(smaller.map(|smaller| Reduction::Steps(sequence.clone(), smaller)));
+        }
+
         // A cluster of two nodes stops with either of them, so three come first.
         let sizes = [1, 3, 2]
             .into_iter()
             .filter(|size| *size < stimulus.layout().size());
         all.extend(sizes.map(Reduction::Nodes));
-        all.extend([Reduction::NoFaults, Reduction::HalfTime]);
+        all.push(Reduction::NoFaults);
+
+        // Sequences take their own time, and order their own operations.
+        let has_load = !stimulus.plays_sequences();
+        all.extend(has_load.then_some(Reduction::HalfTime));
 
         if !stimulus.redrawn.is_empty() {
             all.push(Reduction::DropSettings(stimulus.redrawn.clone()));
@@ -86,7 +98,7 @@ impl Reduction {
         all.extend(freedom.drivers.iter().cloned().map(Reduction::DropDriver));
         all.push(Reduction::SerialDrivers);
 
-        if stimulus.has_clients() {
+        if stimulus.has_clients() && has_load {
             all.push(Reduction::OneKey);
             all.push(Reduction::Clients(
                 2 * usize::from(stimulus.layout().serving()),
@@ -103,9 +115,20 @@ impl Reduction {
         )
     }
 
+    /// Returns true if the reduction changes the steps of a sequence. Those steps are the main result of a finding.
+    pub fn changes_steps(&self) -> bool {
+        matches!(self, Reduction::Steps(..))
+    }
+
+    /// Returns true if both reductions make the same change, perhaps to different sequences.
+    pub fn repeats_change_of(&self, earlier: &Reduction) -> bool {
+        matches!((self, earlier), (Reduction::Steps(_, now), Reduction::Steps(_, before)) if now.change == before.change)
+    }
+
     /// Returns true if the reduction matters less than the controls, and so waits for them.
     pub fn is_detail(&self) -> bool {
         !self.selects_faults()
+            && !self.changes_steps()
             && !matches!(
                 self,
                 Reduction::NoOldData | Reduction::IdleTime | Reduction::Nodes(_)
@@ -131,6 +154,13 @@ impl Reduction {
                 faults.get(positions.clone())?;
                 faults.drain(positions.clone());
                 smaller = with_faults(stimulus, faults);
+            }
+            Reduction::Steps(sequence, Smaller { sequence: new, .. }) => {
+                for fault in &mut smaller.schedule {
+                    if Sequence::of_spec(&fault.spec).as_ref() == Some(sequence) {
+                        fault.spec = fault.spec.clone().with(STEPS, new.clone().into_setting());
+                    }
+                }
             }
             Reduction::IdleTime => {
                 let is_worth_it = |short: &Stimulus| short.time + SHORTEST <= stimulus.time;
@@ -164,14 +194,31 @@ impl Reduction {
 
 /// Returns the plan with exactly these faults.
 pub fn with_faults(stimulus: &Stimulus, faults: Vec<ScheduledFault>) -> Stimulus {
-    Stimulus {
+    let mut changed = Stimulus {
         nemesis: schedule::kinds(&faults),
         specs: Vec::new(),
         schedule: faults,
         schedule_name: None,
         most_down: MaxDown::All,
         ..stimulus.clone()
+    };
+
+    // Each sequence begins when the one before has ended, and the run ends with the last one.
+    if changed.plays_sequences() {
+        changed.time = stimulus.time.min(SHORTEST * changed.schedule.len() as u32);
+        for fault in &mut changed.schedule {
+            fault.at = Duration::ZERO;
+        }
     }
+    changed
+}
+
+/// Returns the sequences of a plan in their order. A sequence that follows itself counts once.
+pub fn sequences(stimulus: &Stimulus) -> Vec<Sequence> {
+    let faults = stimulus.schedule.iter();
+    let mut sequences = Vec::from_iter(faults.filter_map(|fault| Sequence::of_spec(&fault.spec)));
+    sequences.dedup();
+    sequences
 }
 
 /// Returns the plan with an earlier end, and without the faults that would begin later.
@@ -237,7 +284,7 @@ pub fn tripled(stimulus: &Stimulus) -> Option<Stimulus> {
 }
 
 /// Returns `None` for a plan without faults.
-fn without_idle_time(stimulus: &Stimulus) -> Option<Stimulus> {
+pub(super) fn without_idle_time(stimulus: &Stimulus) -> Option<Stimulus> {
     let first_start = stimulus.schedule.iter().map(|fault| fault.at).min()?;
     let last_end = stimulus
         .schedule

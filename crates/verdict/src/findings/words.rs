@@ -8,6 +8,7 @@ use crate::failures::with_exception_names;
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Finding, Sighting, State};
+use crate::findings::reduction;
 use crate::findings::summary::Summary;
 use console::counts::counted;
 use console::program::{self, quoted_path};
@@ -27,6 +28,17 @@ pub fn directory(id: &str) -> PathBuf {
 
 /// Describes the size of a plan: `1 fault, 3 nodes, 4 s`.
 pub fn size(plan: &Plan) -> String {
+    let sequences = reduction::sequences(&plan.stimulus);
+    if !sequences.is_empty() {
+        let steps: usize = sequences.iter().map(|sequence| sequence.steps.len()).sum();
+        return format!(
+            "{} with {}, {}",
+            counted(sequences.len(), "sequence"),
+            counted(steps, "step"),
+            counted(plan.stimulus.nodes, "node")
+        );
+    }
+
     let faults = counted(
         plan.stimulus.schedule.len().max(plan.stimulus.specs.len()),
         "fault",

@@ -4,6 +4,7 @@ use checker::History;
 
 use crate::metrics::pauses::Pauses;
 use crate::metrics::{fault_windows, leaders, operations, outages};
+use records::faults::sequence::Form;
 use records::node::NodeId;
 use records::result::verdict::{FaultFigures, Figures};
 use records::run::injection::Injection;
@@ -147,6 +148,9 @@ pub fn measured(
         });
         faults[at].injections += 1;
         faults[at].with_effect += u64::from(injection.effect.is_some());
+        if let Some(form) = Form::of_injection(injection) {
+            *faults[at].sequences.entry(form).or_default() += 1;
+        }
     }
     for kind in &mut faults {
         let of = || {

@@ -114,7 +114,7 @@ pub fn of(
     let workloads = system.capabilities().workloads();
     let faults = Vec::from_iter(faults.map(String::from));
     let actions = support::actions(system).into_iter().map(String::from);
-    Ok(Some(Swarm {
+    let swarm = Swarm {
         untried_actions: actions.filter(|name| faults.contains(name)).collect(),
         faults,
         workloads: match given.has("workload") {
@@ -133,11 +133,14 @@ pub fn of(
         demotes: system.capabilities().demotes(),
         episode: args.episode.or(can.white_box.map(|_| EPISODE)),
         jobs: (args.jobs.map(usize::from)).or(can.white_box.map(|_| short_jobs())),
+        other_swarms: 0,
         profile: Default::default(),
         earlier: Default::default(),
         combinations: Default::default(),
         effects: Default::default(),
         shares: Default::default(),
+        sequences: Default::default(),
         given: given.names(),
-    }))
+    };
+    Ok(Some(swarm.fitted_to(plan)))
 }

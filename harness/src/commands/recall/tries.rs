@@ -154,7 +154,9 @@ impl<'a> Tries<'a> {
                 so_far,
             },
         )?;
-        episodes.draws.sharers = together.into();
+        if let Some(swarm) = &mut episodes.draws.options.swarm {
+            swarm.other_swarms = usize::from(together) - 1;
+        }
         episodes.is_punctual = true;
 
         let broken = series::run(

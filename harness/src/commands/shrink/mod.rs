@@ -25,7 +25,7 @@ use records::series::campaign::DISK_LIMIT_MB;
 use records::series::campaign::{BUG_REPORT, FINDING, PICTURE};
 use records::series::record::Record;
 use verdict::failures::Known;
-use verdict::findings::{Finding, Night, Summary, words};
+use verdict::findings::{Finding, Night, Summary, sequences, words};
 
 /// Most faults that the result prints. The schedule has all.
 const MOST_LISTED: usize = 5;
@@ -134,6 +134,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         );
         (
             words::size(plan),
+            sequences(&plan.stimulus),
             plan.stimulus.keys,
             plan.stimulus.concurrency,
             choices,
@@ -312,6 +313,17 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
         print_line!("  it needs a simulated crash, and no other fault");
     } else if plan.stimulus.schedule.is_empty() {
         print_line!("  it needs no fault");
+    } else if let sequences @ [_, ..] = &sequences(&plan.stimulus)[..] {
+        let account = finding.example().account.as_ref();
+        let played = account.and_then(|account| account.sequence.as_ref());
+        let has_leader = played.is_none_or(|played| played.has_leader);
+
+        for sequence in sequences {
+            for step in report::sequence::numbered(sequence.sentences(has_leader)) {
+                print_line!("  {step}");
+            }
+            print_line!("  steps: {sequence}");
+        }
     } else if plan.stimulus.schedule.len() <= MOST_LISTED {
         plan.stimulus
             .schedule

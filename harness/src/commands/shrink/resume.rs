@@ -9,7 +9,6 @@ use crate::commands::morning::directory;
 use console::exit::Error;
 use records::series::campaign::JOURNAL;
 use records::series::journal;
-use records::series::record::ExperimentOrder;
 use verdict::failures::Known;
 use verdict::findings::Finding;
 
@@ -18,7 +17,7 @@ pub(super) fn stored(directory: &Path, known: &Known) -> Result<Option<Finding>,
     let has_run = directory.join(records::PLAN).exists();
 
     Ok(directory::read(directory)?.filter(|finding| {
-        let is_current = finding.examination.order() == ExperimentOrder::GuessFirst;
+        let is_current = finding.examination.order().guesses();
         !has_run || is_current && finding.entry(known).is_none()
     }))
 }

@@ -17,9 +17,9 @@ use crate::run::pacing::Shared;
 use crate::run::readers::Readers;
 use crate::run::stop::Stoppable;
 use crate::run::worker::{self, Done, Job};
+use cluster::deployment::Pinning;
 use console::exit::{self, Error};
 use nemesis::Note;
-use records::node::NodeId;
 use records::run::calls::CommandLoad;
 use records::run::history::Recorder;
 
@@ -100,11 +100,16 @@ impl Clients {
         let (phases, phases_in) = mpsc::unbounded_channel();
         let (notes, notes_in) = mpsc::unbounded_channel();
         let (call_events, calls_in) = mpsc::unbounded_channel();
+        let orders = match plan.ordered_operations() {
+            Ok(kind) => cluster.serving().orders.subscribe(kind),
+            Err(_) => mpsc::unbounded_channel().1,
+        };
         Ok(Clients {
             phases,
             notes,
             call_events,
-            interpreter: runtime.spawn(interpreter.run(done_in, notes_in, calls_in, phases_in)),
+            interpreter: runtime
+                .spawn(interpreter.run(done_in, notes_in, calls_in, orders, phases_in)),
             totals,
             ledger: Arc::new(Mutex::new(ledger)),
             load: OnceLock::new(),
@@ -180,6 +185,31 @@ impl Clients {
         let _ = is_finished.await;
     }
 
+    /// Lets the load go on at a rate for as long as `work` takes. Returns when no operation is open.
+    pub(in crate::run) async fn run_load_during(&self, rate: f64, work: impl Future<Output = ()>) {
+        let Some(load) = self.load.get() else {
+            return work.await;
+        };
+
+        let (over, is_over) = watch::channel(false);
+        let (finished, is_finished) = oneshot::channel();
+        let _ = self.phases.send(Phase {
+            generator: Box::new(Stoppable {
+                inner: Box::new(Shared(load.clone())),
+                stopped: is_over,
+            }),
+            until: None,
+            rate,
+            is_open: false,
+            is_final: false,
+            finished,
+        });
+
+        work.await;
+        over.send_replace(true);
+        let _ = is_finished.await;
+    }
+
     /// Executes all operations of a generator as final reads, without a rate limit.
     pub(in crate::run) async fn run_final_reads(&self, generator: Box<dyn Generator>) {
         self.run_to_end(generator, true).await;
@@ -222,12 +252,12 @@ impl Clients {
     }
 }
 
-/// Returns the job channel of each worker, and the node that it asks first.
+/// Returns the job channel of each worker, and the way in which it chooses nodes.
 async fn start_workers(
     testbed: Testbed<'_>,
     runtime: &Handle,
     done: mpsc::UnboundedSender<Done>,
-) -> Vec<(mpsc::UnboundedSender<Job>, NodeId)> {
+) -> Vec<(mpsc::UnboundedSender<Job>, Pinning)> {
     let Testbed { plan, cluster, .. } = testbed;
     if !plan.has_clients() {
         return Vec::new();
@@ -251,7 +281,7 @@ async fn start_workers(
     let mut workers = Vec::new();
     for (number, (pinning, client)) in clients.into_iter().enumerate() {
         let (jobs, jobs_in) = mpsc::unbounded_channel();
-        workers.push((jobs, pinning.first()));
+        workers.push((jobs, pinning));
         runtime.spawn(worker::run(
             number,
             pinning,

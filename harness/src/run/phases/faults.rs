@@ -148,9 +148,21 @@ impl Faults<'_> {
         let testbed = self.phases.testbed;
         let Testbed { plan, cluster, .. } = testbed;
 
-        let load = self.run_load(nemesis, until);
         let stopped = testbed.stop.sender.subscribe();
         let inject = nemesis.clone().run(plan, until, stopped);
+        let load_and_faults = async {
+            match testbed.workload() {
+                Some(workload) if plan.stimulus.plays_sequences() => {
+                    // A sequence starts the workload only to show an outage. The recovery ends the quiet.
+                    cluster.set_quiet(true);
+                    self.clients.set_load(generator(testbed, workload, nemesis));
+                    self.clients
+                        .run_load_during(plan.stimulus.rate, inject)
+                        .await;
+                }
+                _ => drop(tokio::join!(self.run_load(nemesis, until), inject)),
+            }
+        };
         let use_old_keys = async {
             if let Some(old_keys) = &self.phases.old_keys {
                 old_keys.work(nemesis).await;
@@ -161,7 +173,7 @@ impl Faults<'_> {
 
         // The watch outlasts the faults, because clients may go on without any.
         tokio::select! {
-            _ = async { tokio::join!(load, inject) } => {}
+            () = load_and_faults => {}
             () = use_old_keys => {}
             () = nemesis.watch_liveness(plan) => {}
             () = known_deadline::release_scenarios(deadline, cluster) => {}
@@ -245,7 +257,7 @@ fn generator(
         cluster: testbed.cluster.clone(),
     });
 
-    if plan.is_aimed() {
+    if plan.is_aimed() && !plan.stimulus.plays_sequences() {
         ReadsAfterHeals::around(generator, workload, load, nemesis.clone())
     } else {
         generator
@@ -257,7 +269,7 @@ async fn heal(testbed: Testbed<'_>) {
     cluster.serving().set_undisturbed_from(None);
     cluster.heal_all();
 
-    if testbed.plan.changes_members() {
+    if testbed.may_lack_voters() {
         // Make every node a voter again, because other faults may have prevented that. Ignore an error here: the wait for
         // recovery reports it.
         let _ = membership::restore(cluster, cluster.profile().recovers_within).await;

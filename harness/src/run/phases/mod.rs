@@ -66,6 +66,11 @@ impl Testbed<'_> {
         workloads::find(&self.plan.stimulus.workload)
     }
 
+    /// Returns true if a fault may have taken the vote of a node. Only its steps show whether a sequence does that.
+    fn may_lack_voters(self) -> bool {
+        self.plan.changes_members() || self.cluster.members().has_unconfirmed_change()
+    }
+
     async fn long_after_interrupt(self) {
         self.stop.interruption().await;
         tokio::time::sleep(AFTER_INTERRUPT).await;

@@ -102,6 +102,11 @@ pub(in crate::run) async fn run(
     let began = Instant::now();
     let mut wrote_again = None;
     let wait = async {
+        // A sequence has given the cluster its whole time already.
+        if let Some((problem, since)) = cluster.serving().unrecovered() {
+            return Outcome::Failed(FailedRecovery::of(problem.clone(), cluster, *since).await);
+        }
+
         match wait(testbed, clients, &options, &mut wrote_again).await {
             Ok(after) => Outcome::Recovered { after },
             Err(problem) => Outcome::Failed(FailedRecovery::of(problem, cluster, began).await),
@@ -192,7 +197,7 @@ async fn wait(
 async fn keep_restoring_members(testbed: Testbed<'_>) -> Outcome {
     loop {
         tokio::time::sleep(TAIL).await;
-        if testbed.plan.changes_members() {
+        if testbed.may_lack_voters() {
             let _ = membership::restore(testbed.cluster, cluster::deployment::RECOVERY_BOUND).await;
         }
     }

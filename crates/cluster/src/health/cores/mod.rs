@@ -94,6 +94,11 @@ impl Cores {
         *lock(&self.judged) > Some(since)
     }
 
+    /// Returns true if the machine was overloaded, or held programs up, after `since`.
+    pub fn was_starved(&self, since: Instant) -> bool {
+        *lock(&self.starved) > Some(since)
+    }
+
     /// Notes that the machine is overloaded, or holds programs up.
     pub fn note_starved(&self) {
         *lock(&self.starved) = Some(Instant::now());

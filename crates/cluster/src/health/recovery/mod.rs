@@ -44,6 +44,14 @@ impl Problem {
         Problem::refused_writes(node, error, words)
     }
 
+    /// Returns the problem of a node that reports a good status, but answers no read. `error` is its last error.
+    pub fn no_reads(node: impl Display, error: &str) -> Problem {
+        let words = format!("{node} answered no read; its last error: {error}");
+        let mut problem = Problem::new(Unrecovered::Refuses, node, words);
+        problem.obstacles[0].error = Some(error.into());
+        problem
+    }
+
     fn refused_writes(node: impl Display, error: &str, words: String) -> Problem {
         let mut problem = Problem::new(Unrecovered::NoWrites, node, words);
         problem.obstacles[0].error = Some(error.into());

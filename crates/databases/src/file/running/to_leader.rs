@@ -58,8 +58,13 @@ impl ToLeader {
 
     async fn ask(&mut self, op: &Op) -> Result<Reply, Error> {
         self.has_failed_itself = false;
-        let node = leader(&self.cluster, self.home);
-        let node = node.ok_or_else(|| Error::Definite("no node leads".into()))?;
+        // A new leader is most likely to answer wrongly in its first milliseconds, before any monitor has seen it. So
+        // without a known leader, each client asks its own node for the role.
+        let known = leader(&self.cluster, self.home);
+        let node = known.or(self.home).unwrap_or(self.connection.node());
+        if known.is_none() {
+            self.term = None;
+        }
         if node != self.connection.node() {
             self.connection = self.cluster.connection(node, self.timeout, false, false);
             self.term = None;

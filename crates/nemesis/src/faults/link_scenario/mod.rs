@@ -325,12 +325,7 @@ impl Injector for LinkScenario {
 /// Says what the steps of a scenario have done to the nodes and to their links.
 fn describe_effect(harms: &[(NodeId, Harm)], links: &Counters) -> String {
     let mut clauses = stage::describe_harms(harms);
-    if links.dropped.bytes > 0 {
-        clauses.push(format!("{} dropped", amount(&links.dropped)));
-    }
-    if links.held > 0 {
-        clauses.push(format!("{} bytes held", links.held));
-    }
+    clauses.extend(stage::describe_traffic(links));
 
     if clauses.is_empty() {
         return "played to its end, and no traffic was dropped or held".into();

@@ -18,6 +18,8 @@ fn swarm() -> Swarm {
     // The store has no marked port.
     let faults = faults::survivable().map(|fault| fault.name.to_owned());
     let faults = faults.filter(|name| name != faults::REQUEST_POINT.name);
+    // The module `sequences` tests those episodes. They would take every turn here, because no episode begins.
+    let faults = faults.filter(|name| name != faults::SEQUENCE.name);
     let workloads = workloads::WORKLOADS.iter();
     Swarm {
         faults: faults.collect(),
@@ -39,11 +41,13 @@ fn swarm() -> Swarm {
         demotes: true,
         episode: Some(Duration::from_secs(12)),
         jobs: Some(1),
+        other_swarms: 0,
         profile: Profile::default(),
         earlier: Earlier::default(),
         combinations: BTreeSet::new(),
         effects: Effects::default(),
         shares: Shares::default(),
+        sequences: Sequences::default(),
         given: BTreeSet::new(),
     }
 }

@@ -8,12 +8,14 @@ mod requests;
 mod scene;
 mod setup;
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use checker::Verdict;
 use sandbox_types::disk::LostChange;
 use serde::{Deserialize, Serialize};
 
+use crate::faults::sequence::Sequence;
 use crate::result::failure::{Symptom, old};
 use crate::run::cause::LogLine;
 use crate::run::cores::Period;
@@ -43,6 +45,9 @@ pub struct Account {
     pub later_faults: usize,
     /// The first of those.
     pub next_fault: Option<Fault>,
+    /// The last sequence that began before the failure was certain.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sequence: Option<PlayedSequence>,
     /// The last starts and ends of nodes before the failure was certain.
     pub processes: Vec<ProcessChange>,
     /// Power losses that took something before the failure was certain, the likeliest suspect first.
@@ -320,6 +325,19 @@ pub struct Fault {
     pub from_ns: u64,
     /// End of its heal. `None` if the run ended first.
     pub to_ns: Option<u64>,
+}
+
+/// A sequence as one run has played it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PlayedSequence {
+    /// Its steps.
+    pub steps: Sequence,
+    /// The node of each letter that it has used.
+    pub nodes: BTreeMap<String, String>,
+    /// False for a database whose nodes report no leader.
+    pub has_leader: bool,
+    /// Number of other sequences that the cluster had played before.
+    pub earlier: usize,
 }
 
 /// A start or an end of a node.

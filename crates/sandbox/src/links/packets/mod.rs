@@ -281,7 +281,9 @@ impl Carrier {
     fn reopen(&mut self) -> bool {
         let mut all = true;
         for (id, line) in &self.lines {
-            let healthy = || self.queue.is_idle(*id) && *line.rule.borrow() == Rule::Pass;
+            let healthy = || {
+                self.queue.is_idle(*id) && *line.rule.borrow() == Rule::Pass && !line.is_watched()
+            };
             match line.shortcut.get().map(|shortcut| shortcut.reopen(healthy)) {
                 Some(true) => drop(self.reset.remove(id)),
                 Some(false) | None => all = false,
@@ -349,6 +351,9 @@ impl Carrier {
             return veth::send(&self.wires[parcel.wire], &parcel.frame);
         };
         parcel.link = Some(link);
+        if let Some(write) = packet::write(&parcel.frame[OFFLOAD..]) {
+            line.saw(write);
+        }
         let rule = line.rule.borrow().clone();
         if rule != Rule::Reset {
             self.reset.remove(&link);

@@ -2,6 +2,8 @@
 
 use std::net::Ipv4Addr;
 
+use crate::links::watch::Write;
+
 /// Length in bytes of the header that the kernel puts before a frame. It says whether a checksum is
 /// missing, and how to split the frame into segments.
 pub(super) const OFFLOAD: usize = 10;
@@ -168,6 +170,18 @@ fn ip_header(protocol: u8, from: [u8; 4], to: [u8; 4], payload_bytes: u8) -> [u8
     let sum = checksum(&[&ip]);
     ip[10..12].copy_from_slice(&sum);
     ip
+}
+
+/// Returns the write of which a TCP segment carries the data. `None` for other frames.
+pub(super) fn write(frame: &[u8]) -> Option<Write> {
+    let segment = Segment::read(frame).filter(|segment| segment.payload > 0)?;
+
+    Some(Write {
+        // The header begins with the two ports.
+        connection: segment.number(0).into(),
+        bytes: segment.payload as usize,
+        end: Some(segment.number(4).wrapping_add(segment.payload)),
+    })
 }
 
 /// Returns true for a TCP segment without payload.

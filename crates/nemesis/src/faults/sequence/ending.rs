@@ -1,0 +1,181 @@
+//! The end of a sequence: after the last heal, all nodes must agree and serve before any new write.
+//!
+//! A new write often frees a stuck node, and would hide the bug. A cluster that misses its time limit here has failed the
+//! check `recovery`, and plays no further sequence.
+
+use std::time::Instant;
+
+use cluster::deployment::Reports;
+use cluster::health::recovery::{self, Problem};
+use cluster::members::membership;
+use records::run::cores::LONGEST_BACKOFF;
+use sandbox::links::LinkBackend;
+
+use super::actions;
+use super::player::Player;
+use crate::faults::prelude::*;
+
+/// Time for which a node may refuse reads if the system file does not say that every node serves, in failovers.
+const FOR_OPTIONAL_READS: f64 = 2.0;
+
+impl Player<'_> {
+    /// Heals all faults of a sequence that has lasted this long, and reads all its writes at every node.
+    ///
+    /// # Errors
+    /// A node cannot be started.
+    pub(super) async fn end(&mut self, lasted: Duration) -> Result<(), String> {
+        let cluster = self.stage.cluster;
+
+        self.heal_links();
+        for node in std::mem::take(&mut self.cast.stopped) {
+            cluster.processes().resume(self.stage.fault.id, node);
+            cluster.processes().let_start(self.stage.fault.id, node)?;
+        }
+        self.read_everywhere().await;
+
+        // Each action has a time limit of its own.
+        for ending in std::mem::take(&mut self.open_actions) {
+            let _ = ending.await;
+        }
+        actions::undo(cluster, self.played).await;
+
+        // TCP may stay silent for as long as a link was cut.
+        let has_packets = cluster.addresses().way() == LinkBackend::Packets;
+        let backoff = lasted.min(LONGEST_BACKOFF) * u32::from(has_packets);
+
+        let healed = Instant::now();
+        if !self.agrees(healed, backoff).await {
+            return Ok(());
+        }
+
+        let agreed = Instant::now();
+        let served = match self.read_at_every_node(agreed, backoff).await {
+            Ok(()) => self.write_once(agreed, backoff).await,
+            failed => failed,
+        };
+        if let Err(problem) = served {
+            self.give_up(problem, healed);
+        }
+        Ok(())
+    }
+
+    /// Waits until all nodes vote, follow one leader and have caught up, as far as they report that. Returns false if
+    /// they do not.
+    pub(super) async fn agrees(&self, since: Instant, extra: Duration) -> bool {
+        let cluster = self.stage.cluster;
+        let limit = cluster.profile().recovers_within + extra;
+
+        let agree = async {
+            let mut all_vote = true;
+            if cluster.members().has_unconfirmed_change() {
+                // The wait below names the nodes that stay out.
+                all_vote = membership::restore(cluster, limit).await.is_ok();
+            }
+
+            let began = Instant::now();
+            let mut agreed = recovery::wait(cluster, limit).await;
+            if agreed.is_err() && cluster.cores().was_starved(began) {
+                agreed = recovery::wait(cluster, limit).await;
+            }
+
+            if agreed.is_ok() && all_vote && cluster.reports() == Reports::Log {
+                cluster.members().confirm_all_vote();
+            }
+            agreed
+        };
+
+        tokio::select! {
+            agreed = agree => agreed.map_err(|problem| self.give_up(problem, since)).is_ok(),
+            () = self.tend_until_repair() => false,
+        }
+    }
+
+    /// Keeps the statuses fresh, and starts the nodes that end as the promises allow. Returns if the cluster needs a
+    /// repair, which waits for the end of this fault.
+    async fn tend_until_repair(&self) {
+        let cluster = self.stage.cluster;
+        let id = self.stage.fault.id;
+        let began = Instant::now();
+
+        while !cluster.serving().is_repair_due() {
+            cluster.members().ask_now();
+            for &node in &self.stage.nodes {
+                if cluster.processes().may_end_by(id, node) {
+                    // The wait for the recovery names a node that does not start.
+                    let _ = cluster.processes().let_start(id, node);
+                }
+            }
+
+            // Most clusters agree at once, and the others need no haste.
+            tokio::time::sleep((2 * self.briefly()).max(began.elapsed() / 2)).await;
+        }
+    }
+
+    async fn read_at_every_node(&self, since: Instant, extra: Duration) -> Result<(), Problem> {
+        let cluster = self.stage.cluster;
+        let probes = cluster.protocols().probes;
+        let all_must_serve = probes.is_none_or(|probes| probes.reads_everywhere());
+        let optional_until = since + self.stage.unit.mul_f64(FOR_OPTIONAL_READS);
+
+        let mut waiting = self.stage.nodes.clone();
+        waiting.retain(|node| cluster.addresses().layout().service_of(*node).has_clients);
+        let mut serving = Vec::new();
+
+        while !waiting.is_empty() {
+            let mut refusal = None;
+            for node in std::mem::take(&mut waiting) {
+                match self.clients.probe(node).await {
+                    None => return Ok(()),
+                    Some(Ok(())) => serving.push(node),
+                    Some(Err(error)) => {
+                        refusal = Some(Problem::no_reads(node, &error));
+                        waiting.push(node);
+                    }
+                }
+            }
+
+            let is_enough =
+                !all_must_serve && !serving.is_empty() && Instant::now() > optional_until;
+            match refusal {
+                None => break,
+                Some(_) if is_enough => break,
+                Some(problem) if self.is_overdue(since, extra) => return Err(problem),
+                Some(_) => self.back_off(since).await,
+            }
+        }
+
+        self.clients.read_all(&serving).await;
+        Ok(())
+    }
+
+    async fn write_once(&mut self, since: Instant, extra: Duration) -> Result<(), Problem> {
+        let limit = self.stage.cluster.profile().recovers_within;
+
+        loop {
+            let leader = self.cast.leader();
+            match self.clients.write(leader, 1, Instant::now() + limit).await {
+                Ok(()) => return Ok(()),
+                Err(error) if self.is_overdue(since, extra) => {
+                    return Err(Problem::no_writes(leader, &error));
+                }
+                Err(_) => self.back_off(since).await,
+            }
+        }
+    }
+
+    async fn back_off(&self, since: Instant) {
+        tokio::time::sleep(self.briefly().max(since.elapsed() / 8)).await;
+    }
+
+    /// Returns true once the cluster has had its time to recover. On a starved machine, that time is twice as long.
+    fn is_overdue(&self, since: Instant, extra: Duration) -> bool {
+        let cluster = self.stage.cluster;
+        let limit = cluster.profile().recovers_within + extra;
+
+        since.elapsed() > limit * (1 + u32::from(cluster.cores().was_starved(since)))
+    }
+
+    fn give_up(&self, problem: Problem, since: Instant) {
+        self.stage.cluster.serving().give_up(problem, since);
+    }
+}

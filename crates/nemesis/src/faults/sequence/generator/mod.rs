@@ -1,0 +1,166 @@
+//! Generates sequences. The result depends only on a seed, on what the database can do, and on the sequences so far.
+//!
+//! The order of the steps matters more than their timing, so most sequences follow a [form](forms). Some are random walks,
+//! because a form finds only what it can express.
+
+mod draft;
+mod forms;
+#[cfg(test)]
+mod tests;
+
+use cluster::deployment::actions::{
+    self, DEMOTE_MEMBER, On, REMOVE_MEMBER, SET_VOTERS, TRANSFER_LEADER,
+};
+use cluster::deployment::backups::BACKUP;
+use cluster::health::behaviour::Behaviour;
+use records::faults::sequence::{Control, Form, Roles, Sequence, Step};
+use records::plan::MaxDown;
+
+use crate::faults::prelude::*;
+use draft::Draft;
+
+/// The weight of each form.
+const FORMS: [(Form, u32); 4] = [
+    (Form::Absence, 7),
+    (Form::Message, 8),
+    (Form::Members, 3),
+    (Form::Random, 2),
+];
+
+/// Most draws in which the generator looks for untried sequences.
+const DRAWS: usize = 8;
+/// While fewer sequences than each of these numbers were played, one more untried sequence competes for being the shortest.
+/// Longer sequences must come soon too, because there are more short ones than a night can play.
+const SHORT_UNTIL: [usize; 3] = [50, 150, 400];
+
+/// The steps that a database allows.
+#[derive(Clone, Debug)]
+pub(super) struct Repertoire {
+    nodes: u8,
+    failover: Duration,
+    may_crash: bool,
+    may_pause: bool,
+    /// Most nodes that may be down at a time.
+    most_down: usize,
+    can_transfer: bool,
+    /// The actions that take votes from nodes.
+    member_changes: Vec<&'static str>,
+    tasks: Vec<Task>,
+}
+
+/// An action that changes neither the leader nor the members.
+#[derive(Clone, Debug)]
+struct Task {
+    name: String,
+    on: On,
+    has_target: bool,
+}
+
+/// A new sequence.
+pub(super) struct Generated {
+    pub(super) sequence: Sequence,
+    pub(super) form: Form,
+    /// Name of the step of the protocol, and of the direction, in which the sequence waits for a message.
+    pub(super) situation: Option<String>,
+}
+
+impl Repertoire {
+    pub(super) fn of(view: &View, failover: Duration, may_crash: bool) -> Repertoire {
+        let is_allowed = |name: &str| !view.promises.are_void_under(name);
+        let has = |name: &str| is_allowed(name) && super::has_action(view, name);
+
+        let mut tasks = Vec::new();
+        for name in actions::faults(&view.actions) {
+            let action = &view.actions[name];
+            // A backup costs a second cluster after the run.
+            if has(name) && ![TRANSFER_LEADER, BACKUP].contains(&name) {
+                tasks.push(Task {
+                    name: name.into(),
+                    on: action.on.unwrap_or(On::Any),
+                    has_target: action.has_target(),
+                });
+            }
+        }
+
+        let mut member_changes = vec![DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS];
+        member_changes.retain(|name| has(name) && is_allowed(facts::MEMBERSHIP.name));
+
+        Repertoire {
+            nodes: u8::try_from(view.nodes.len()).unwrap_or(u8::MAX),
+            failover,
+            may_crash: may_crash && is_allowed(facts::KILL.name),
+            may_pause: is_allowed(facts::PAUSE.name),
+            most_down: match view.most_down {
+                MaxDown::Nodes(most) => most.into(),
+                MaxDown::Minority | MaxDown::All => usize::MAX,
+            },
+            can_transfer: has(TRANSFER_LEADER),
+            member_changes,
+            tasks,
+        }
+    }
+
+    pub(super) fn changes_members(&self) -> bool {
+        !self.member_changes.is_empty()
+    }
+
+    /// Returns true if the sequence never has too many nodes down.
+    fn allows(&self, sequence: &Sequence) -> bool {
+        let mut down: usize = 0;
+        for step in &sequence.steps {
+            let Step::Process(control, roles) = step else {
+                continue;
+            };
+            let count = match roles {
+                Roles::All => self.nodes.into(),
+                Roles::These(roles) => roles.len(),
+            };
+
+            match control {
+                Control::Start | Control::Resume => down = down.saturating_sub(count),
+                _ if down + count > self.most_down => return false,
+                Control::Crash | Control::Pause => down += count,
+                Control::Restart => {}
+            }
+        }
+        true
+    }
+}
+
+/// Generates a sequence, of the given form if there is one. `values` are the flags and settings that the swarm has drawn.
+pub(super) fn generate(
+    repertoire: &Repertoire,
+    form: Option<Form>,
+    earlier: &Behaviour,
+    values: &[String],
+    rng: &mut StdRng,
+) -> Generated {
+    let mut forms = FORMS.to_vec();
+    forms.retain(|(form, _)| *form != Form::Members || repertoire.changes_members());
+    let form = form.unwrap_or_else(|| weighted(&forms, rng));
+
+    let played = earlier.played();
+    let wanted = 1 + SHORT_UNTIL.iter().filter(|until| played < **until).count();
+    let is_tried = |generated: &Generated| earlier.has_played(generated.sequence.digest());
+
+    let mut candidates = Vec::new();
+    let mut untried = 0;
+    while untried < wanted && candidates.len() < DRAWS {
+        let generated = Draft::new(repertoire, earlier, rng).of_form(form);
+        if repertoire.allows(&generated.sequence) {
+            untried += usize::from(!is_tried(&generated));
+            candidates.push(generated);
+        }
+    }
+
+    let best = candidates.into_iter().min_by_key(|generated| {
+        let pairs = generated.sequence.digests_of_pairs(values);
+        let has_only_tried_pairs = pairs.into_iter().all(|pair| earlier.has_played(pair));
+        (
+            is_tried(generated),
+            has_only_tried_pairs,
+            generated.sequence.steps.len(),
+        )
+    });
+    best.expect("the loop ends only with a candidate")
+}

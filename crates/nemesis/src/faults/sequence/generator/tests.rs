@@ -1,0 +1,126 @@
+//! Properties of generated sequences, over many seeds.
+
+use std::collections::BTreeSet;
+
+use records::faults::sequence::Event;
+
+use super::*;
+
+const ACTIONS: &str = r#"
+    snapshot.request = "POST /snapshot"
+    transfer-leader = { request = "POST /transfer", body = "{target.name}" }
+    remove-member = { request = "POST /remove", body = "{target.name}" }
+    bootstrap = { command = ["true"], when = "no-leader" }
+"#;
+
+fn view(nodes: u16, actions: &str) -> View {
+    let whole = View {
+        actions: toml::from_str(actions).unwrap(),
+        ..records::plan::layout::Layout::single(nodes).into()
+    };
+    parsed("sequence").views(&whole).unwrap().remove(0)
+}
+
+/// Generates sequences one after another, and remembers each as played.
+fn many(view: &View, count: usize) -> Vec<Generated> {
+    let repertoire = Repertoire::of(view, Duration::from_millis(300), true);
+    let earlier = Behaviour::default();
+    let mut rng = StdRng::seed_from_u64(1);
+
+    let mut all = Vec::new();
+    for _ in 0..count {
+        let generated = generate(&repertoire, None, &earlier, &[], &mut rng);
+        earlier.note(|seen| {
+            seen.kinds.sequences.insert(generated.sequence.digest());
+        });
+        all.push(generated);
+    }
+    all
+}
+
+fn kinds_of_steps(all: &[Generated]) -> Vec<&str> {
+    let steps = all.iter().flat_map(|generated| &generated.sequence.steps);
+    Vec::from_iter(BTreeSet::from_iter(steps.filter_map(Step::acts_as)))
+}
+
+#[test]
+fn every_sequence_has_a_text_form_that_its_cluster_admits() {
+    for nodes in [3, 4, 5, 7] {
+        let view = view(nodes, ACTIONS);
+        for Generated { sequence, .. } in many(&view, 2000) {
+            assert_eq!(sequence.to_string().parse().as_ref(), Ok(&sequence));
+            assert_eq!(super::super::check(&sequence, &view), Ok(()), "{sequence}");
+            assert!(sequence.steps.len() <= 30, "{sequence}");
+        }
+    }
+}
+
+#[test]
+fn sequences_use_all_that_the_database_offers_and_nothing_else() {
+    let all = many(&view(3, ACTIONS), 500);
+    assert_eq!(
+        kinds_of_steps(&all),
+        [
+            "kill",
+            "partition",
+            "pause",
+            "remove-member",
+            "snapshot",
+            "transfer-leader"
+        ]
+    );
+    let forms = BTreeSet::from_iter(all.iter().map(|generated| generated.form));
+    assert!(forms.into_iter().eq(FORMS.map(|(form, _)| form)));
+
+    let mut fragile = view(3, "");
+    fragile.promises.void_under = vec!["kill".into(), "pause".into()];
+    assert_eq!(kinds_of_steps(&many(&fragile, 500)), ["partition"]);
+}
+
+#[test]
+fn no_sequence_takes_down_more_nodes_than_the_user_allows() {
+    let mut view = view(3, ACTIONS);
+    view.most_down = MaxDown::Nodes(0);
+
+    let all = many(&view, 300);
+    let kinds = kinds_of_steps(&all);
+    assert!(!kinds.contains(&"kill") && !kinds.contains(&"pause"));
+}
+
+#[test]
+fn short_and_untried_sequences_come_first() {
+    let all = many(&view(3, ACTIONS), 1000);
+    let steps = |some: &[Generated]| -> usize {
+        let lengths = some.iter().map(|generated| generated.sequence.steps.len());
+        lengths.sum()
+    };
+    assert!(5 * steps(&all[..50]) < 4 * steps(&all[950..]));
+
+    let digests = BTreeSet::from_iter(all.iter().map(|generated| generated.sequence.digest()));
+    assert_eq!(digests.len(), all.len());
+}
+
+#[test]
+fn a_sequence_waits_for_hardly_more_messages_than_its_situation_has() {
+    let view = view(3, ACTIONS);
+    let repertoire = Repertoire::of(&view, Duration::from_millis(300), true);
+    let earlier = Behaviour::default();
+    let mut rng = StdRng::seed_from_u64(1);
+
+    let mut numbers = BTreeSet::new();
+    for _ in 0..500 {
+        let generated = generate(&repertoire, Some(Form::Message), &earlier, &[], &mut rng);
+        let situation = generated.situation.unwrap();
+        let is_known = earlier.most_messages(&situation).is_some();
+        earlier.note(|seen| {
+            seen.kinds.messages.insert(situation, 2);
+        });
+
+        for step in generated.sequence.steps.iter().filter(|_| is_known) {
+            if let Step::Wait(Event::Message { number, .. }) = step {
+                numbers.insert(*number);
+            }
+        }
+    }
+    assert_eq!(numbers, [1, 2, 3].into());
+}

@@ -1,0 +1,262 @@
+//! The fault `sequence` plays a short list of steps on a cluster that has no other load.
+//!
+//! ```text
+//! generator ─► sequence ─► player ─► the ordinary history and injections ─► the ordinary checks
+//! ```
+//!
+//! Load would often repair the damage of a step before any client sees it. So clients write only when a step says so, and
+//! read at every node after each step. Each injection is one sequence, and ends only when all nodes serve again.
+
+mod actions;
+mod cast;
+mod clients;
+mod ending;
+mod generator;
+mod player;
+mod waits;
+
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+
+use cluster::deployment::actions::{
+    DEMOTE_MEMBER, OF_MEMBERS, REMOVE_MEMBER, SET_VOTERS, TRANSFER_LEADER,
+};
+use console::closest::no_such;
+use records::faults::sequence::{Form, STEPS, Sequence, Step};
+use stdx::sync::lock;
+
+use super::prelude::*;
+use super::stage::{self, Props, Stage};
+use generator::{Generated, Repertoire};
+use player::Played;
+
+/// The fault `sequence`.
+pub const SEQUENCE: Fault = Fault {
+    facts: &facts::SEQUENCE,
+    swarm: Weights::new(0, 0),
+    settings: &[
+        Setting::new(STEPS, Kind::Steps, "").about("play only this sequence"),
+        Setting::new("form", Kind::Words(GENERATED_FORMS), "").about("generate only this kind"),
+        Setting::new("crashes", Kind::Words(&["yes", "no"]), "yes")
+            .about("whether generated steps may crash nodes"),
+        stage::FAILOVER,
+    ],
+    // Each step has a limit of its own, and the fault ends with the last one.
+    least_time: Duration::from_secs(3600),
+    trace: Trace::Clean,
+    scenarios: Form::WORDS,
+    admits,
+    ..Fault::of::<PlannedSequence>()
+};
+
+const GENERATED_FORMS: &[&str] = Form::WORDS.split_at(Form::Given as usize).0;
+
+/// Returns true if a step can run this action at the nodes of the view.
+fn has_action(view: &View, name: &str) -> bool {
+    if view.is_administered {
+        return name == TRANSFER_LEADER || OF_MEMBERS.contains(&name);
+    }
+
+    // Members can be restored only among all nodes of the leader's service.
+    let may_change_members = view.nodes == view.layout.led();
+    view.actions.get(name).is_some_and(|action| {
+        let mut services = view.nodes.iter().map(|node| view.layout.service_of(*node));
+        action.is_task()
+            && services.all(|service| action.runs_on(service))
+            && (may_change_members || !OF_MEMBERS.contains(&name))
+    })
+}
+
+/// Returns true if a step can take the vote of a node.
+fn changes_members(step: &Step) -> bool {
+    let removals = [DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS];
+    step.acts_as().is_some_and(|name| removals.contains(&name))
+}
+
+fn admits(settings: &Settings, view: &View) -> Result<(), String> {
+    let form = settings.word::<Form>("form");
+
+    match settings.steps() {
+        Some(_) if form.is_some() => Err("form applies only to generated sequences: drop it, or drop steps".into()),
+        Some(sequence) => check(sequence, view),
+        None if form == Some(Form::Members)
+            && !Repertoire::of(view, Duration::ZERO, true).changes_members() =>
+        {
+            Err("the form members needs a system file with the actions add-member and remove-member".into())
+        }
+        None => Ok(()),
+    }
+}
+
+/// Checks that the cluster has all nodes and actions that a sequence names.
+fn check(sequence: &Sequence, view: &View) -> Result<(), String> {
+    let needed = sequence.least_nodes();
+    if needed > view.nodes.len() {
+        return Err(format!(
+            "the steps name {needed} nodes, counting the first leader A, but the cluster has {}: use fewer letters, or more --nodes",
+            view.nodes.len()
+        ));
+    }
+
+    for step in &sequence.steps {
+        let Step::Run {
+            action, targets, ..
+        } = step
+        else {
+            continue;
+        };
+
+        if !has_action(view, action) {
+            let names = view.actions.keys().map(String::as_str);
+            let mut known = Vec::from_iter(names.chain([TRANSFER_LEADER]).chain(OF_MEMBERS));
+            known.retain(|name| has_action(view, name));
+            known.sort_unstable();
+            known.dedup();
+            return Err(if known.is_empty() {
+                format!("'{step}' needs the table [actions.{action}] in the system file")
+            } else {
+                no_such("action", action, &known)
+            });
+        }
+
+        let described = view.actions.get(action);
+        let needs_target = OF_MEMBERS.contains(&action.as_str())
+            || described.is_none_or(|described| described.has_target());
+        if needs_target && targets.is_none() {
+            return Err(format!("{action} needs a target: write '{step} for B'"));
+        }
+    }
+    Ok(())
+}
+
+#[derive(Serialize, Deserialize)]
+struct PlannedSequence {
+    steps: Sequence,
+    #[serde(flatten)]
+    props: Props,
+    failover_ms: Millis,
+    /// See [`Generated::situation`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    situation: Option<String>,
+    /// The node that each letter got. A replay gives the letters anew, because it has its own leader.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    cast: BTreeMap<String, Named>,
+    #[serde(skip)]
+    played: Mutex<Played>,
+}
+
+impl PlannedSequence {
+    fn planned(self, form: Form, nodes: &[NodeId]) -> Planned<Self> {
+        Planned {
+            shape: form.word(),
+            description: format!("the sequence \"{}\" was played", self.steps),
+            targets: nodes.into(),
+            parameters: self,
+        }
+    }
+}
+
+impl Injector for PlannedSequence {
+    type Before = Counters;
+
+    fn acts_as(&self) -> Vec<&str> {
+        let mut names = Vec::from_iter(self.steps.steps.iter().filter_map(Step::acts_as));
+        if self.steps.steps.iter().any(changes_members) {
+            names.push(facts::MEMBERSHIP.name);
+        }
+        names
+    }
+
+    fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
+        // The swarm's estimate comes from clusters with other timeouts.
+        let measured = view.behaviour.failover_time().unwrap_or_default();
+        let failover = stage::failover(view, settings, rng).max(measured);
+
+        let generated = match settings.steps() {
+            Some(sequence) => Generated {
+                sequence: sequence.clone(),
+                form: Form::Given,
+                situation: None,
+            },
+            None => {
+                let repertoire = Repertoire::of(view, failover, settings.text("crashes") == "yes");
+                let form = settings.word("form");
+                generator::generate(&repertoire, form, &view.behaviour, &view.drawn_values, rng)
+            }
+        };
+
+        let sequence = PlannedSequence {
+            steps: generated.sequence,
+            props: Props::draw(view, rng),
+            failover_ms: Millis::of(failover),
+            situation: generated.situation,
+            cast: BTreeMap::new(),
+            played: Mutex::default(),
+        };
+        sequence.planned(generated.form, &view.nodes)
+    }
+
+    async fn inject(&self, cluster: &Cluster, _: &Active) -> Result<Counters, String> {
+        Ok(self.props.links.crossed(cluster.links()))
+    }
+
+    async fn act(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
+        let stage = Stage::new(cluster, fault, &self.props, self.failover_ms).await;
+        player::play(stage, &self.steps, &self.played).await
+    }
+
+    fn as_acted(&self, _: &Cluster, fault: &Active) -> Option<Planned<Self>> {
+        let played = lock(&self.played);
+        let cast = played.cast.iter();
+
+        let sequence = PlannedSequence {
+            steps: self.steps.clone(),
+            props: self.props.clone(),
+            failover_ms: self.failover_ms,
+            situation: self.situation.clone(),
+            cast: cast
+                .map(|(letter, node)| (letter.to_string(), Named(*node)))
+                .collect(),
+            played: Mutex::default(),
+        };
+        Some(sequence.planned(fault.shape().ok()?, &fault.targets))
+    }
+
+    async fn heal(&self, cluster: &Cluster, fault: &Active, before: Counters) -> Healed {
+        // An interrupt may have ended the sequence at any step.
+        let links = self.props.clear(cluster, fault, before)?;
+        actions::undo(cluster, &self.played).await;
+
+        let played = std::mem::take(&mut *lock(&self.played));
+        self.learn(cluster, &played);
+
+        let mut clauses = stage::describe_harms(&cluster.harms_of(fault.id));
+        clauses.extend(stage::describe_traffic(&links));
+        clauses.extend(played.completed.iter().map(|name| format!("ran {name}")));
+
+        if let Some(gap) = played.gap {
+            fault.provoked();
+            fault.failed(gap);
+            return Ok(None);
+        }
+        Ok((!clauses.is_empty()).then(|| clauses.join(", ")))
+    }
+}
+
+impl PlannedSequence {
+    /// Notes how many messages the situation had, so that later sequences do not wait for more.
+    fn learn(&self, cluster: &Cluster, played: &Played) {
+        let Some((situation, count)) = self.situation.clone().zip(played.messages) else {
+            return;
+        };
+
+        // A message that has come shows only a lower bound.
+        let known = cluster.behaviour().most_messages(&situation);
+        if known.is_some() || played.gap.is_some() {
+            let most = count.max(known.unwrap_or(0));
+            cluster.behaviour().note(|seen| {
+                seen.kinds.messages.insert(situation, most);
+            });
+        }
+    }
+}

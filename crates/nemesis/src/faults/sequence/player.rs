@@ -1,0 +1,335 @@
+//! Plays the steps of a sequence on a cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Mutex;
+use std::time::Instant;
+
+use cluster::deployment::actions::Scope;
+use records::faults::sequence::{
+    Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step,
+};
+use sandbox::links::{LinkId, MessageWatch};
+use stdx::sync::lock;
+use tokio::time::timeout_at;
+
+use super::actions::{Actions, Ending};
+use super::cast::Cast;
+use super::clients::Clients;
+use crate::faults::prelude::*;
+use crate::faults::stage::Stage;
+
+/// Time for which a step waits for a node that reaches no majority, in failovers. The request must arrive before the
+/// node notices the fault.
+const BRIEFLY: f64 = 0.05;
+/// Lower limit of that time.
+const AT_LEAST: Duration = Duration::from_millis(10);
+/// Time for which a step waits for a node that should answer, in failovers.
+const PATIENTLY: f64 = 2.0;
+/// Time in which a watch learns the sizes of heartbeats, in failovers.
+const BASELINE: f64 = 0.4;
+
+/// The results of a sequence. They outlive the player, which an interrupt can end at any step.
+#[derive(Default)]
+pub(super) struct Played {
+    pub(super) cast: BTreeMap<Letter, NodeId>,
+    /// Names of the actions that have succeeded.
+    pub(super) completed: BTreeSet<String>,
+    /// Each action that may need its undo, and whether the action has succeeded.
+    pub(super) undos: Vec<(String, Scope, bool)>,
+    /// Number of new messages during the last wait for one.
+    pub(super) messages: Option<u32>,
+    /// Why the sequence has not tested what its steps say.
+    pub(super) gap: Option<String>,
+}
+
+/// A sequence in progress.
+pub(super) struct Player<'a> {
+    pub(super) stage: Stage<'a>,
+    pub(super) cast: Cast<'a>,
+    pub(super) clients: Clients<'a>,
+    pub(super) played: &'a Mutex<Played>,
+    actions: Actions<'a>,
+    pub(super) open_actions: Vec<Ending>,
+    /// `None` unless a step waits for a message.
+    pub(super) watch: Option<MessageWatch>,
+    /// Time at which a whole cluster lost all messages of its leader, until the next fault.
+    pub(super) lost_leader: Option<Instant>,
+}
+
+/// Plays a sequence, heals its faults, and waits until the cluster serves.
+///
+/// # Errors
+/// A node cannot be killed, paused or started.
+pub(super) async fn play<'a>(
+    stage: Stage<'a>,
+    sequence: &'a Sequence,
+    played: &'a Mutex<Played>,
+) -> Result<(), String> {
+    let cluster = stage.cluster;
+    let (actions, run_actions) = Actions::new(cluster, played);
+
+    let mut player = Player {
+        cast: Cast::new(cluster, stage.nodes.clone()),
+        stage,
+        clients: Clients::new(cluster),
+        played,
+        actions,
+        open_actions: Vec::new(),
+        watch: None,
+        lost_leader: None,
+    };
+    tokio::select! {
+        result = player.play(&sequence.steps) => result,
+        () = run_actions => unreachable!("the future of the actions never ends"),
+    }
+}
+
+impl<'a> Player<'a> {
+    async fn play(&mut self, steps: &'a [Step]) -> Result<(), String> {
+        let began = Instant::now();
+        if !self.agrees(began, Duration::ZERO).await {
+            self.note_gap("the cluster was not ready for the sequence".into());
+            return Ok(());
+        }
+        self.stage.cast(self.stage.leader_now());
+        self.cast = Cast::new(self.stage.cluster, self.stage.nodes.clone());
+
+        if steps.iter().any(is_wait_for_message) {
+            let links = &self.stage.props.links.0;
+            self.watch = Some(self.stage.cluster.links().watch_messages(links));
+            tokio::time::sleep(self.stage.unit.mul_f64(BASELINE)).await;
+        }
+
+        for (position, step) in steps.iter().enumerate() {
+            let before = position.checked_sub(1).map(|before| &steps[before]);
+            self.take_step(before, step, steps.get(position + 1))
+                .await?;
+            lock(self.played).cast.clone_from(&self.cast.letters);
+        }
+
+        self.watch = None;
+        self.end(began.elapsed()).await
+    }
+
+    async fn take_step(
+        &mut self,
+        before: Option<&Step>,
+        step: &'a Step,
+        next: Option<&Step>,
+    ) -> Result<(), String> {
+        // The step may cause the awaited message at once. But the links hold their messages during a step after a wait.
+        let is_held = before.is_some_and(is_wait_for_message) && !is_wait_for_message(step);
+        let is_trigger = next.is_some_and(is_wait_for_message) && !is_wait_for_message(step);
+        if is_wait_for_message(step) && before.is_none_or(is_wait_for_message) {
+            self.await_message(Some(step));
+        } else if is_trigger && !is_held {
+            self.name_roles_of(step);
+            self.await_message(next);
+        }
+
+        let is_hurried = is_trigger || is_held;
+        match step {
+            Step::Block(means, links) => self.block(*means, links),
+            Step::Heal => self.heal_links(),
+            Step::Process(control, roles) => self.control(*control, roles).await?,
+            Step::Write { count, node } => {
+                let node = self.cast.node(*node);
+                let deadline = self.deadline(&[node], is_hurried);
+                // The history has the answers.
+                let _ = self.clients.write(node, *count, deadline).await;
+            }
+            Step::Run {
+                action,
+                nodes,
+                targets,
+            } => self.run(action, nodes, targets.as_ref(), is_hurried).await,
+            Step::Wait(event) => self.wait_for(*event).await,
+        }
+
+        if is_held && is_trigger {
+            self.await_message(next);
+        } else if let Some(watch) = self.watch.as_ref().filter(|_| is_held) {
+            watch.release();
+        }
+
+        // Reads would be messages too, and would delay the step that must follow a message at once.
+        if !is_trigger && !is_wait_for_message(step) {
+            self.read_everywhere().await;
+        }
+        Ok(())
+    }
+
+    /// Gives the letters of a step their nodes, so that the next step cannot give them to other nodes.
+    fn name_roles_of(&mut self, step: &Step) {
+        for role in step.roles() {
+            self.cast.node(role);
+        }
+    }
+
+    /// Lets the watch count towards the message for which a step waits. A new letter goes to the node that gets there first.
+    fn await_message(&self, wait: Option<&Step>) {
+        let (Some(watch), Some(Step::Wait(Event::Message { number, from, to }))) =
+            (&self.watch, wait)
+        else {
+            return;
+        };
+
+        let mut links = Vec::new();
+        for sender in self.cast.candidates(*from) {
+            for receiver in self.cast.candidates(*to) {
+                links.push(LinkId {
+                    from: sender.0,
+                    to: receiver.0,
+                });
+            }
+        }
+        watch.release();
+        watch.stop_at(*number, &links);
+    }
+
+    fn block(&mut self, means: Means, links: &Links) {
+        let is_one_way = matches!(links, Links::From(_) | Links::To(_) | Links::OneWay(..));
+        let rule = match means {
+            Means::Cut if is_one_way => self.stage.one_way_cut(),
+            Means::Cut => Rule::Drop,
+            Means::Hold => Rule::Hold(Duration::ZERO),
+            Means::Reset => Rule::Reset,
+        };
+
+        let leader = self.cast.node(Role::Leader);
+        let was_whole = self.cast.is_whole();
+        self.cast.blocked = self.cast.links(links, &self.stage.props.links.0);
+
+        // New blocks come first, so that no message passes between two states.
+        let cluster = self.stage.cluster;
+        for link in &self.cast.blocked {
+            cluster
+                .links()
+                .want(self.stage.fault.id, *link, rule.clone());
+        }
+        self.stage.wire(|from, to| {
+            if self.cast.blocked.contains(&(from, to)) {
+                rule.clone()
+            } else {
+                Rule::Pass
+            }
+        });
+
+        // The other nodes notice a reset at once, which would make failovers seem faster than they are.
+        let is_clean_loss = was_whole
+            && means != Means::Reset
+            && self.cast.is_hindered(leader)
+            && self.cast.has_clean_majority();
+        self.lost_leader = is_clean_loss.then(Instant::now);
+    }
+
+    pub(super) fn heal_links(&mut self) {
+        self.cast.blocked.clear();
+        self.lost_leader = None;
+        self.stage.connect_all();
+    }
+
+    async fn control(&mut self, control: Control, roles: &Roles) -> Result<(), String> {
+        let processes = self.stage.cluster.processes();
+        let id = self.stage.fault.id;
+        let mut nodes = self.cast.nodes(roles);
+        self.lost_leader = None;
+
+        // The other nodes stay down, because a later step means to start them.
+        if control == Control::Restart && *roles == Roles::All {
+            nodes.retain(|node| processes.is_running(*node));
+        }
+        if matches!(control, Control::Crash | Control::Restart) {
+            self.stage.kill_at_once(&nodes).await?;
+        }
+
+        for node in nodes {
+            match control {
+                Control::Crash => {}
+                // A node may still end because of this fault, if the promises say so.
+                Control::Start | Control::Restart => processes.let_start(id, node)?,
+                Control::Pause => drop(processes.pause(id, node)?),
+                Control::Resume => processes.resume(id, node),
+            }
+
+            if processes.is_running(node) && !processes.is_paused(node) {
+                self.cast.stopped.remove(&node);
+            } else {
+                self.cast.stopped.insert(node);
+            }
+        }
+        Ok(())
+    }
+
+    async fn run(
+        &mut self,
+        action: &'a str,
+        nodes: &Roles,
+        targets: Option<&Roles>,
+        is_hurried: bool,
+    ) {
+        let nodes = self.cast.nodes(nodes);
+        let targets = targets.map_or_else(Vec::new, |roles| self.cast.nodes(roles));
+
+        let mut endings = Vec::new();
+        for node in nodes {
+            let involved = [&[node], &targets[..]].concat();
+            let ending = self.actions.start(action, node, targets.clone());
+            endings.push((ending, self.deadline(&involved, is_hurried)));
+        }
+
+        let mut errors = Vec::new();
+        for (mut ending, deadline) in endings {
+            match timeout_at(deadline.into(), &mut ending).await {
+                Ok(Ok(Err(error))) => errors.push(error),
+                Ok(_) => {}
+                Err(_) => self.open_actions.push(ending),
+            }
+        }
+
+        // Under a fault, a refusal may be the very thing that the sequence tests.
+        let is_untouched = self.stage.cluster.harms_of(self.stage.fault.id).is_empty();
+        let has_never_worked = !lock(self.played).completed.contains(action);
+        if let Some(error) = errors.pop().filter(|_| is_untouched && has_never_worked) {
+            self.note_gap(format!("{action} failed before any fault: {error}"));
+        }
+    }
+
+    pub(super) async fn read_everywhere(&mut self) {
+        let cluster = self.stage.cluster;
+        let mut nodes = self.stage.nodes.clone();
+        nodes.retain(|node| {
+            cluster.addresses().layout().service_of(*node).has_clients
+                && cluster.processes().is_running(*node)
+        });
+
+        let mut awaited = nodes.clone();
+        awaited.retain(|node| !self.cast.is_hindered(*node));
+        let deadline = Instant::now() + self.briefly();
+        self.clients.read_newest(&nodes, &awaited, deadline).await;
+    }
+
+    /// Returns the time until which a step waits for a request that needs these nodes.
+    fn deadline(&self, nodes: &[NodeId], is_hurried: bool) -> Instant {
+        let now = Instant::now();
+        if is_hurried {
+            now
+        } else if nodes.iter().any(|node| self.cast.is_hindered(*node)) {
+            now + self.briefly()
+        } else {
+            now + self.stage.unit.mul_f64(PATIENTLY)
+        }
+    }
+
+    pub(super) fn briefly(&self) -> Duration {
+        self.stage.unit.mul_f64(BRIEFLY).max(AT_LEAST)
+    }
+
+    pub(super) fn note_gap(&self, gap: String) {
+        lock(self.played).gap.get_or_insert(gap);
+    }
+}
+
+fn is_wait_for_message(step: &Step) -> bool {
+    matches!(step, Step::Wait(Event::Message { .. }))
+}

@@ -1,0 +1,103 @@
+//! The ways to make a sequence shorter or plainer, from which `shrink` makes its experiments.
+
+use serde::{Deserialize, Serialize};
+
+use super::{Control, Event, Links, Means, Role, Roles, Sequence, Step};
+
+/// A sequence with one change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Smaller {
+    /// The change in words, such as `without cut B`. It stays the same while other steps go.
+    pub change: String,
+    /// The changed sequence.
+    pub sequence: Sequence,
+}
+
+impl Sequence {
+    /// Returns the sequences that lack a step, and then those with a plainer step.
+    ///
+    /// Later steps go first, because all steps after the decisive one are idle.
+    pub fn smaller(&self) -> Vec<Smaller> {
+        let mut all = Vec::new();
+
+        for (position, step) in self.steps.iter().enumerate().rev() {
+            let mut sequence = self.clone();
+            sequence.steps.remove(position);
+            all.push(Smaller {
+                change: format!("without {step}"),
+                sequence,
+            });
+        }
+
+        // A step and its undo often matter only together, such as a crash and the start.
+        for (position, step) in self.steps.iter().enumerate() {
+            let mut later = self.steps[position + 1..].iter();
+            if let Some(distance) = later.position(|later| later.undoes(step)) {
+                let mut sequence = self.clone();
+                let undo = sequence.steps.remove(position + 1 + distance);
+                sequence.steps.remove(position);
+                all.push(Smaller {
+                    change: format!("without {step} and {undo}"),
+                    sequence,
+                });
+            }
+        }
+
+        for (position, step) in self.steps.iter().enumerate() {
+            for plainer in step.plainer() {
+                let change = format!("{plainer} for {step}");
+                let mut sequence = self.clone();
+                sequence.steps[position] = plainer;
+                all.push(Smaller { change, sequence });
+            }
+        }
+
+        all.retain(|smaller| !smaller.sequence.steps.is_empty());
+        all
+    }
+}
+
+impl Step {
+    fn undoes(&self, earlier: &Step) -> bool {
+        matches!(
+            (earlier, self),
+            (Step::Block(..), Step::Heal)
+                | (
+                    Step::Process(Control::Crash, _),
+                    Step::Process(Control::Start, _)
+                )
+                | (
+                    Step::Process(Control::Pause, _),
+                    Step::Process(Control::Resume, _)
+                )
+        )
+    }
+
+    /// Returns steps that may do the same and are easier to understand. No chain of them leads back to this step.
+    fn plainer(&self) -> Vec<Step> {
+        match self {
+            Step::Block(Means::Hold | Means::Reset, links) => {
+                vec![Step::Block(Means::Cut, links.clone())]
+            }
+            Step::Block(Means::Cut, Links::From(nodes) | Links::To(nodes)) => {
+                vec![Step::Block(Means::Cut, Links::Around(nodes.clone()))]
+            }
+            Step::Write { count: 2.., node } => vec![Step::Write {
+                count: 1,
+                node: *node,
+            }],
+            Step::Run {
+                action,
+                nodes: Roles::All,
+                targets,
+            } => vec![Step::Run {
+                action: action.clone(),
+                nodes: Role::Leader.into(),
+                targets: targets.clone(),
+            }],
+            // A wait for service is a wait for the leader and a write.
+            Step::Wait(Event::Service) => vec![Step::Wait(Event::Leader)],
+            _ => Vec::new(),
+        }
+    }
+}

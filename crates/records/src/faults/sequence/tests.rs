@@ -1,0 +1,103 @@
+//! Tests of the text form, the sentences and the reductions of sequences.
+
+use super::*;
+
+const EVERY_STEP: &str = "cut B; hold A+leader; reset from B; cut to B; cut from A to B; hold between A and leader; heal; \
+    crash B; start all; restart A+B; pause leader; resume all; write at A; write 12 at leader; run snapshot at all; \
+    run set-voters at A for A+C; wait for leader; wait for service; wait for catch-up; \
+    wait for message 3 from B to A; wait 250ms";
+
+fn parsed(text: &str) -> Sequence {
+    text.parse().unwrap()
+}
+
+#[test]
+fn every_step_is_printed_as_it_was_read() {
+    let sequence = parsed(EVERY_STEP);
+
+    assert_eq!(sequence.steps.len(), 21);
+    assert_eq!(sequence.to_string(), EVERY_STEP);
+    assert_eq!(sequence.least_nodes(), 3);
+    assert!(!EVERY_STEP.contains([',', ':', '=']));
+}
+
+#[test]
+fn lines_comments_and_extra_spaces_change_nothing() {
+    let edited = "\r\n  cut   B  # the laggard; it misses the write\r\n\r\n\twait 1.5s;\r\n";
+    assert_eq!(parsed(edited).to_string(), "cut B; wait 1500ms");
+}
+
+#[test]
+fn a_wrong_step_is_named_with_its_right_form() {
+    let too_long = "heal;".repeat(201);
+    for (text, words) in [
+        (
+            "cut B; crahs A",
+            "step 2 ('crahs A'): did you mean 'crash'?",
+        ),
+        ("cut n2", "capital letter"),
+        ("cut all", "one side"),
+        ("cut from A to A", "no link to itself"),
+        ("write 0 at A", "from 1 to 1000"),
+        ("run snapshot", "'run ACTION at A'"),
+        ("wait 5", "'wait 200ms'"),
+        ("wait 2m", "at most 60 s"),
+        ("# nothing", "at least one step"),
+        (&too_long, "at most 200 steps"),
+    ] {
+        let problem = text.parse::<Sequence>().unwrap_err();
+        assert!(problem.contains(words), "{text}: {problem}");
+    }
+}
+
+#[test]
+fn sentences_name_a_role_at_the_first_mention_of_its_letter() {
+    let sequence = parsed("cut B; run snapshot at A; cut A; wait for leader; restart C");
+
+    assert_eq!(
+        sequence.sentences(true),
+        [
+            "Cut off follower B.",
+            "Run snapshot on leader A.",
+            "Cut off A instead of B.",
+            "Wait until the majority has a leader.",
+            "Crash and restart C.",
+        ]
+    );
+}
+
+#[test]
+fn a_database_without_a_leader_hears_of_none() {
+    for sentence in parsed(EVERY_STEP).sentences(false) {
+        assert!(!sentence.contains("leader"), "{sentence}");
+        assert!(!sentence.contains("follower"), "{sentence}");
+    }
+}
+
+#[test]
+fn reductions_end_with_exactly_the_needed_steps() {
+    let needed = parsed("cut B; write at A; wait for catch-up").steps;
+    let fails = |sequence: &Sequence| {
+        let mut steps = sequence.steps.iter();
+        needed.iter().all(|needed| steps.any(|step| step == needed))
+    };
+
+    let mut sequence = parsed(EVERY_STEP);
+    while let Some(smaller) = sequence
+        .smaller()
+        .into_iter()
+        .find(|smaller| fails(&smaller.sequence))
+    {
+        sequence = smaller.sequence;
+    }
+    assert_eq!(sequence.steps, needed);
+}
+
+#[test]
+fn times_and_larger_numbers_of_writes_do_not_make_a_sequence_new() {
+    let digest = parsed("write 5 at A; wait 10ms").digest();
+
+    assert_eq!(parsed("write 9 at A; wait 70ms").digest(), digest);
+    assert_ne!(parsed("write at A; wait 10ms").digest(), digest);
+    assert_ne!(parsed("write 5 at B; wait 10ms").digest(), digest);
+}

@@ -1,0 +1,27 @@
+//! The sequence that a run played when it failed.
+
+use crate::accounts::Run;
+use records::faults::sequence::{CAST, Sequence};
+use records::result::account::{Incident, PlayedSequence};
+use records::run::observation;
+
+/// Returns the last sequence that began before an incident was certain. `None` if there was none.
+pub(super) fn before(run: &Run, incident: &Incident) -> Option<PlayedSequence> {
+    let failed_ns = incident.certain_ns.or(incident.at_ns).unwrap_or(u64::MAX);
+
+    let begun = run.injections.iter();
+    let begun = Vec::from_iter(begun.filter(|injection| injection.planned_ns[0] <= failed_ns));
+    let (last, earlier) = begun.split_last()?;
+
+    let names = run.names();
+    let cast = last.parameters[CAST].as_object().into_iter().flatten();
+    let nodes =
+        cast.filter_map(|(letter, node)| Some((letter.clone(), names.of(node.as_str()?).into())));
+
+    Some(PlayedSequence {
+        steps: Sequence::of_injection(last)?,
+        nodes: nodes.collect(),
+        has_leader: observation::has_leader(&run.observations),
+        earlier: earlier.iter().filter(|earlier| earlier.was_drawn()).count(),
+    })
+}
