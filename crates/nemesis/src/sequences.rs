@@ -8,29 +8,40 @@ use tokio::sync::watch;
 
 use crate::moments::Came;
 use crate::{Nemesis, faults, sleep};
+use console::exit::{self, Error};
 use records::faults::sequence::Sequence;
 use records::plan::Plan;
 use stdx::sync::lock;
 
-/// Says why a plan cannot play sequences, and what to do. The text can follow the name of the fault.
-pub fn obstacle(plan: &Plan) -> Option<String> {
-    let mut names = plan.stimulus.nemesis.iter();
+/// Checks that nothing in a plan would disturb its sequences.
+///
+/// # Errors
+/// The plan has other faults: exit code 64. Its workload or its system file does not suit sequences: exit code 69, so that
+/// a campaign skips this combination.
+pub fn check(plan: &Plan) -> Result<(), Error> {
+    let refuse = |code, reason: &str| {
+        let name = faults::SEQUENCE.name;
+        Err(Error::new(code, format!("the fault {name} {reason}")))
+    };
 
+    let mut names = plan.stimulus.nemesis.iter();
     if let Some(other) = names.find(|name| !faults::record(name).directs_clients) {
-        Some(format!(
-            "needs a cluster without other faults: test {other} in another run"
-        ))
-    } else if let Err(reason) = plan.ordered_operations() {
-        Some(format!(
-            "must read and write keys or publish messages, but {reason}: choose another --workload or another fault"
-        ))
-    } else if plan.target.upgrade_to.is_some() {
-        Some("needs a cluster that no upgrade restarts: drop --upgrade-to".into())
-    } else if plan.stimulus.commands.is_some() {
-        Some("needs a cluster without other load, but the system file has commands: choose another fault".into())
-    } else {
-        None
+        let reason = format!("needs a cluster without other faults: test {other} in another run");
+        return refuse(exit::USAGE, &reason);
     }
+
+    let reason = if let Err(reason) = plan.ordered_operations() {
+        &format!(
+            "must read and write keys or publish messages, but {reason}: choose another --workload or another fault"
+        )
+    } else if plan.target.upgrade_to.is_some() {
+        "needs a cluster that no upgrade restarts: drop --upgrade-to"
+    } else if plan.stimulus.commands.is_some() {
+        "needs a cluster without other load, but the system file has commands: choose another fault"
+    } else {
+        return Ok(());
+    };
+    refuse(exit::UNAVAILABLE, reason)
 }
 
 impl Nemesis {

@@ -111,7 +111,8 @@ async fn watch_own_disks(cluster: Arc<Cluster>) {
         let before = waited;
         waited = host_info::waited_for_disks().unwrap_or(before);
         if nanos(waited.saturating_sub(before).div_f64(BUSY_SHARE)) > duration_ns {
-            cluster.cores().note_starved();
+            let duration = Duration::from_nanos(duration_ns);
+            cluster.cores().note_starved(duration);
             cluster.observe(&Observation::BusyDisk {
                 time_ns,
                 duration_ns,
@@ -128,7 +129,9 @@ fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Error>
         let Some(cluster) = cluster.upgrade() else {
             return;
         };
-        cluster.cores().note_starved();
+        if let Trouble::Stall(period) | Trouble::Overload(period) = trouble {
+            cluster.cores().note_starved(period.duration);
+        }
 
         let since = |moment: Instant| nanos(moment.saturating_duration_since(cluster.began()));
         cluster.observe(&match trouble {
@@ -137,6 +140,10 @@ fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Error>
                 duration_ns: nanos(stall.duration),
             },
             Trouble::Overload(period) => Observation::Overload {
+                time_ns: since(period.ended),
+                duration_ns: nanos(period.duration),
+            },
+            Trouble::Crowded(period) => Observation::Crowded {
                 time_ns: since(period.ended),
                 duration_ns: nanos(period.duration),
             },

@@ -6,3 +6,4 @@ pub mod monitor;
 pub mod orders;
 pub mod recovery;
 pub mod serving;
+mod starvation;

@@ -19,7 +19,9 @@ const BETWEEN_SHORTAGES: Duration = Duration::from_millis(100);
 /// Time over which the number of runnable threads is averaged.
 const CROWD_OVER: Duration = Duration::from_secs(1);
 /// Runnable threads for each core from which the machine counts as overloaded. Each then runs for a tenth of the time.
-const CROWD: usize = 10;
+const OVERLOAD: usize = 10;
+/// The same number from which a single thread may wait for a CPU longer than an election timeout.
+const CROWD: usize = 4;
 
 /// A problem of the harness process itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +30,8 @@ pub enum Trouble {
     Stall(Stall),
     /// So many threads wanted to run that nodes may have missed their timeouts.
     Overload(Stall),
+    /// Fewer threads wanted to run, but enough to delay a heartbeat.
+    Crowded(Stall),
     /// It had no free file descriptor at this moment.
     NoDescriptors(Instant),
 }
@@ -55,8 +59,8 @@ impl Crowd {
         }
     }
 
-    /// Takes a sample ten times in a period. Returns the period at its end, if the machine was overloaded in it.
-    fn look(&mut self, now: Instant) -> Option<Stall> {
+    /// Takes a sample ten times in a period. At its end, returns the trouble of that period.
+    fn look(&mut self, now: Instant) -> Option<Trouble> {
         let duration = now - self.since;
         if duration >= CROWD_OVER / 10 * self.samples.len() as u32 {
             // The fourth field of proc_loadavg(5) is `runnable/all`.
@@ -72,11 +76,17 @@ impl Crowd {
         }
         let samples = std::mem::replace(self, Crowd::new()).samples;
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        let is_overloaded = samples.iter().sum::<usize>() > CROWD * cores * samples.len();
-        is_overloaded.then_some(Stall {
+        let exceeds = |threads| samples.iter().sum::<usize>() > threads * cores * samples.len();
+
+        let period = Stall {
             ended: now,
             duration,
-        })
+        };
+        if exceeds(OVERLOAD) {
+            Some(Trouble::Overload(period))
+        } else {
+            exceeds(CROWD).then_some(Trouble::Crowded(period))
+        }
     }
 }
 
@@ -111,8 +121,8 @@ impl Watch {
                     if let Some(stall) = stall(before, now, threshold) {
                         tell(Trouble::Stall(stall));
                     }
-                    if let Some(period) = crowd.look(now) {
-                        tell(Trouble::Overload(period));
+                    if let Some(trouble) = crowd.look(now) {
+                        tell(trouble);
                     }
                     if shortage.is_none_or(|last| now >= last + BETWEEN_SHORTAGES)
                         && descriptors::none_left()

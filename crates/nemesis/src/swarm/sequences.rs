@@ -174,7 +174,7 @@ impl Swarm {
             plan.stimulus.workload = workload;
         }
 
-        if crate::sequences::obstacle(&plan).is_some() {
+        if crate::sequences::check(&plan).is_err() {
             self.faults.retain(|name| name != SEQUENCE.name);
         }
         self

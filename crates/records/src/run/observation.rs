@@ -50,6 +50,13 @@ pub enum Observation {
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
+    /// Period in which the machine had more than four runnable threads for each core, but no overload.
+    Crowded {
+        /// End of the period.
+        time_ns: u64,
+        /// Length of the period in nanoseconds.
+        duration_ns: u64,
+    },
     /// Period in which programs waited for the machine's own disks nearly all the time.
     BusyDisk {
         /// End of the period.
@@ -304,6 +311,7 @@ pub fn time_ns(observation: &Observation) -> u64 {
         | Observation::Stall { time_ns, .. }
         | Observation::Quiet { time_ns, .. }
         | Observation::Overload { time_ns, .. }
+        | Observation::Crowded { time_ns, .. }
         | Observation::BusyDisk { time_ns, .. }
         | Observation::OutOfDescriptors { time_ns, .. }
         | Observation::Transition { time_ns, .. }

@@ -232,6 +232,9 @@ pub struct MachineTrouble {
     pub disk_full_ns: Option<u64>,
     /// Error of a SIGKILL that did not end its node in time.
     pub failed_kill: Option<String>,
+    /// Time for which the machine was starved during a failed recovery, if that was most of the wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub starved_recovery_ns: Option<u64>,
 }
 
 /// Returns the size in bytes of each file in `folder` that the checks need.

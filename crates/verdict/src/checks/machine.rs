@@ -7,6 +7,7 @@ use checker::{Valid, Verdict};
 
 use crate::checks::{Output, catalogue};
 use crate::failures::{Class, Failure};
+use crate::metrics::pauses::Pauses;
 use console::exit::RunVerdict;
 use records::result::excuse::Excuse;
 use records::run::load::StoredRun;
@@ -23,6 +24,10 @@ pub(super) struct Trouble {
     disk_full_ns: Option<u64>,
     failed_kill: Option<String>,
     shortage: Option<Shortage>,
+    /// Time for which the machine was starved during a failed recovery, if that was most of the wait.
+    starved_recovery_ns: Option<u64>,
+    /// Time for which the machine was overloaded under the load, if that was most of the time.
+    starved_load_ns: Option<u64>,
 }
 
 /// A time in which the harness could open no more files.
@@ -36,7 +41,15 @@ impl Trouble {
     pub(super) fn of(run: &StoredRun) -> Trouble {
         let machine = run.ending.as_ref().map(|ending| &ending.machine);
 
+        let load_ns = run
+            .ending
+            .as_ref()
+            .map_or(0, |ending| ending.main_phase_ended_ns);
+        let overloaded_ns = Pauses::overloads(&run.observations).within_ns(0, load_ns);
+
         Trouble {
+            starved_recovery_ns: machine.and_then(|machine| machine.starved_recovery_ns),
+            starved_load_ns: (2 * overloaded_ns > load_ns).then_some(overloaded_ns),
             disk_full_ns: machine.and_then(|machine| machine.disk_full_ns),
             failed_kill: machine.and_then(|machine| machine.failed_kill.clone()),
             shortage: shortage(&run.observations),
@@ -64,7 +77,9 @@ impl Trouble {
         let of_programs = || self.full_disk().or(self.hung_kill());
 
         if class.verdict() == RunVerdict::NotLive || failure.is_of_recovery() {
-            return of_programs().or(self.no_descriptors());
+            return of_programs()
+                .or(self.no_descriptors())
+                .or(self.starvation(class));
         }
         match class {
             Class::Crash | Class::Logged => self.full_disk(),
@@ -72,6 +87,16 @@ impl Trouble {
             Class::Assertion | Class::Command => of_programs(),
             _ => None,
         }
+    }
+
+    /// The checks `outages` and `calm` look at the time of each breach instead.
+    fn starvation(&self, class: Class) -> Option<Excuse> {
+        let duration_ns = match class {
+            Class::NoRecovery => self.starved_recovery_ns?,
+            Class::ServiceLevel => self.starved_load_ns?,
+            _ => return None,
+        };
+        Some(Excuse::Starved { duration_ns })
     }
 
     fn is_before_full_disk(&self, failure: &Failure) -> bool {
@@ -192,6 +217,31 @@ mod tests {
         let said = trouble.check().unwrap().verdict();
         assert_eq!(said.valid, Valid::Unknown);
         assert!(said.summary.contains("from 1.0 s to 3.5 s"), "{said:?}");
+    }
+
+    #[test]
+    fn a_starved_machine_doubts_only_the_deadline_of_its_time() {
+        let of_recovery = Trouble {
+            starved_recovery_ns: Some(7),
+            ..Trouble::default()
+        };
+        let of_load = Trouble {
+            starved_load_ns: Some(7),
+            ..Trouble::default()
+        };
+
+        for class in [
+            Class::NoRecovery,
+            Class::ServiceLevel,
+            Class::LostWrite,
+            Class::Crash,
+        ] {
+            let doubt = |doubted| (class == doubted).then_some(Excuse::Starved { duration_ns: 7 });
+            let failure = failure(class, 2);
+
+            assert_eq!(of_recovery.excuse(&failure), doubt(Class::NoRecovery));
+            assert_eq!(of_load.excuse(&failure), doubt(Class::ServiceLevel));
+        }
     }
 
     #[test]

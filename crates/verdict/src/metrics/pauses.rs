@@ -42,6 +42,18 @@ impl Pauses {
         }))
     }
 
+    /// Finds those periods, and the periods in which single threads may have waited long for a CPU.
+    pub fn crowds(observations: &[Observation]) -> Pauses {
+        let crowded = observations.iter().filter_map(|seen| match seen {
+            Observation::Crowded {
+                time_ns,
+                duration_ns,
+            } => Some(time_ns.saturating_sub(*duration_ns)..*time_ns),
+            _ => None,
+        });
+        Pauses::new(crowded.chain(Pauses::overloads(observations).periods_ns))
+    }
+
     /// Joins any periods.
     pub fn new(periods_ns: impl IntoIterator<Item = Range<u64>>) -> Pauses {
         let mut all = Vec::from_iter(periods_ns);

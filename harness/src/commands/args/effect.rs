@@ -337,7 +337,7 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
     if !support::kills(plan) {
         let sandbox = named("--sandbox", &args.sandbox, &Wanted::NAMED).unwrap_or_default();
         let usual = usual_kill(system, sandbox);
-        let why = "it acts only on kill, handover, healthy-core, evict, scenario, link-scenario and sync-error";
+        let why = "it acts only on kill, handover, healthy-core, evict, scenario, link-scenario, sequence and sync-error";
         let other = args
             .crash_model
             .as_deref()

@@ -68,7 +68,9 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
 
     plan.add_writes_without_rivals();
     if plan.stimulus.plays_sequences() {
-        prepare_sequences(&mut plan)?;
+        nemesis::sequences::check(&plan)?;
+        // The checks of lasting writes judge the writes of the steps.
+        plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
     }
 
     if args.crash_states {
@@ -83,17 +85,6 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
         crash_states::add_to(&mut plan, &system.capabilities().features);
     }
     Ok(plan)
-}
-
-/// Checks that nothing in a plan would disturb its sequences, and lets the checks judge their writes.
-fn prepare_sequences(plan: &mut Plan) -> Result<(), Error> {
-    let name = faults::SEQUENCE.name;
-    if let Some(obstacle) = nemesis::sequences::obstacle(plan) {
-        return Err(usage(format!("the fault {name} {obstacle}")));
-    }
-
-    plan.stimulus.load.lasting_writes |= plan.why_no_lasting_writes().is_none();
-    Ok(())
 }
 
 fn target(args: &RunArgs, system: &dyn Database, links: LinkBackend) -> Result<Target, Error> {

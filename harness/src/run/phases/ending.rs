@@ -83,7 +83,7 @@ impl PhaseRecords {
         }
     }
 
-    /// Returns the stored form. It lacks the sizes of files and the trouble of the machine, which change until it is written.
+    /// Returns the stored form. It lacks the sizes of files and most trouble of the machine, which change until it is written.
     pub(in crate::run) fn flatten(&self) -> RunEnd {
         let PhaseRecords {
             main,
@@ -168,7 +168,10 @@ impl PhaseRecords {
 
             client_errors: None,
             files: BTreeMap::new(),
-            machine: MachineTrouble::default(),
+            machine: MachineTrouble {
+                starved_recovery_ns: failed.and_then(|failed| failed.starved).map(nanos),
+                ..MachineTrouble::default()
+            },
         }
     }
 }
@@ -223,6 +226,7 @@ mod tests {
             },
             causes: Vec::new(),
             silent: vec!["n2".into()],
+            starved: None,
         }));
         let ending = recorded.flatten();
 

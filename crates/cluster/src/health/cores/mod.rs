@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use sandbox::links::Rule;
 
+use super::starvation::Starvation;
 use crate::{Cluster, MemberControl, Tally};
 use records::faults::half_working::HalfWorking;
 use records::node::NodeId;
@@ -34,8 +35,7 @@ pub struct Cores {
     duty: OnceLock<(Duty, TimeLimits)>,
     /// Last time at which a standstill had lasted long enough for a verdict.
     judged: Mutex<Option<Instant>>,
-    /// Last time at which the machine was overloaded or held programs up.
-    starved: Mutex<Option<Instant>>,
+    starved: Mutex<Starvation>,
 }
 
 /// A core that serves nobody at the moment.
@@ -94,14 +94,20 @@ impl Cores {
         *lock(&self.judged) > Some(since)
     }
 
-    /// Returns true if the machine was overloaded, or held programs up, after `since`.
-    pub fn was_starved(&self, since: Instant) -> bool {
-        *lock(&self.starved) > Some(since)
+    /// Returns for how long the machine was overloaded, or held programs up, after `since`.
+    pub fn starved_since(&self, since: Instant) -> Duration {
+        lock(&self.starved).since(since)
     }
 
-    /// Notes that the machine is overloaded, or holds programs up.
-    pub fn note_starved(&self) {
-        *lock(&self.starved) = Some(Instant::now());
+    /// Returns true if more than `limit` has passed since a moment. Times in which the machine was starved extend the
+    /// limit, at most to twice its length.
+    pub fn is_overdue(&self, since: Instant, limit: Duration) -> bool {
+        since.elapsed() > limit + self.starved_since(since).min(limit)
+    }
+
+    /// Notes that the machine was overloaded, or held programs up, for this long until now.
+    pub fn note_starved(&self, duration: Duration) {
+        lock(&self.starved).add(Instant::now(), duration);
     }
 }
 
@@ -131,7 +137,7 @@ impl Cluster {
     pub fn time_for_verdict(&self) -> Duration {
         let limit = self.outage_limit();
         let margin = (limit / 5).max(Duration::from_secs(2));
-        let was_starved = lock(&self.cores.starved).is_some_and(|at| at.elapsed() < limit);
+        let was_starved = lock(&self.cores.starved).has_ended_within(limit);
 
         limit + margin + limit * u32::from(was_starved)
     }

@@ -74,15 +74,20 @@ pub struct FailedRecovery {
     pub causes: Vec<Cause>,
     /// Nodes that did not answer.
     pub silent: Vec<String>,
+    /// Time for which the machine was starved, if that was most of the wait.
+    pub starved: Option<Duration>,
 }
 
 impl FailedRecovery {
     /// Diagnoses a cluster that has not recovered since a moment.
     pub async fn of(problem: Problem, cluster: &Cluster, since: Instant) -> FailedRecovery {
+        let starved = cluster.cores().starved_since(since);
+        let starved = (2 * starved > since.elapsed()).then_some(starved);
         let silent = cluster.diagnosis().waits(since).await.into_iter();
 
         FailedRecovery {
             problem,
+            starved,
             silent: silent.map(|(node, _)| node.to_string()).collect(),
             causes: cluster
                 .diagnosis()
@@ -96,7 +101,7 @@ impl FailedRecovery {
 /// that took. If the database reports less, it waits for as much as the database reports.
 ///
 /// # Errors
-/// The cluster has not recovered within `bound`.
+/// The cluster has not recovered within `bound`, which a starved machine extends.
 pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
     let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
     loop {
@@ -130,7 +135,7 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
             true => bound,
             false => bound.min(BOUND_IN_PART),
         };
-        if began.elapsed() > bound {
+        if cluster.cores().is_overdue(began, bound) {
             return Err(problem);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

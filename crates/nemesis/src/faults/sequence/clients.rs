@@ -62,13 +62,8 @@ impl<'a> Clients<'a> {
     }
 
     /// Reads the newest acknowledged write at these nodes, because a stale node lacks that write first. Waits for the answers
-    /// of the nodes in `awaited` until the deadline.
-    pub(super) async fn read_newest(
-        &mut self,
-        nodes: &[NodeId],
-        awaited: &[NodeId],
-        deadline: Instant,
-    ) {
+    /// until the deadline.
+    pub(super) async fn read_newest(&mut self, nodes: &[NodeId], deadline: Instant) {
         self.open_writes
             .retain_mut(|write| match write.answer.try_recv() {
                 Ok(Ok(())) => {
@@ -92,7 +87,7 @@ impl<'a> Clients<'a> {
         }
 
         for (node, mut read) in reads {
-            if !awaited.contains(&node) || timeout_at(deadline.into(), &mut read).await.is_err() {
+            if timeout_at(deadline.into(), &mut read).await.is_err() {
                 self.open_reads.entry(node).or_default().push(read);
             }
         }

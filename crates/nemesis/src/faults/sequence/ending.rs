@@ -72,12 +72,7 @@ impl Player<'_> {
                 all_vote = membership::restore(cluster, limit).await.is_ok();
             }
 
-            let began = Instant::now();
-            let mut agreed = recovery::wait(cluster, limit).await;
-            if agreed.is_err() && cluster.cores().was_starved(began) {
-                agreed = recovery::wait(cluster, limit).await;
-            }
-
+            let agreed = recovery::wait(cluster, limit).await;
             if agreed.is_ok() && all_vote && cluster.reports() == Reports::Log {
                 cluster.members().confirm_all_vote();
             }
@@ -167,12 +162,11 @@ impl Player<'_> {
         tokio::time::sleep(self.briefly().max(since.elapsed() / 8)).await;
     }
 
-    /// Returns true once the cluster has had its time to recover. On a starved machine, that time is twice as long.
+    /// Returns true once the cluster has had its time to recover.
     fn is_overdue(&self, since: Instant, extra: Duration) -> bool {
         let cluster = self.stage.cluster;
         let limit = cluster.profile().recovers_within + extra;
-
-        since.elapsed() > limit * (1 + u32::from(cluster.cores().was_starved(since)))
+        cluster.cores().is_overdue(since, limit)
     }
 
     fn give_up(&self, problem: Problem, since: Instant) {

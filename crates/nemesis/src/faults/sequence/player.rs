@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Instant;
 
-use cluster::deployment::actions::Scope;
+use cluster::deployment::actions::{OF_MEMBERS, Scope};
 use records::faults::sequence::{
     Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step,
 };
@@ -27,6 +27,9 @@ const AT_LEAST: Duration = Duration::from_millis(10);
 const PATIENTLY: f64 = 2.0;
 /// Time in which a watch learns the sizes of heartbeats, in failovers.
 const BASELINE: f64 = 0.4;
+/// Time for which a whole cluster may refuse a change of members. etcd demands that its members have been connected for
+/// five seconds (`HealthInterval` in its source).
+const MEMBERS_SETTLE: Duration = Duration::from_secs(6);
 
 /// The results of a sequence. They outlive the player, which an interrupt can end at any step.
 #[derive(Default)]
@@ -94,7 +97,7 @@ impl<'a> Player<'a> {
         self.stage.cast(self.stage.leader_now());
         self.cast = Cast::new(self.stage.cluster, self.stage.nodes.clone());
 
-        if steps.iter().any(is_wait_for_message) {
+        if steps.iter().any(Step::waits_for_message) {
             let links = &self.stage.props.links.0;
             self.watch = Some(self.stage.cluster.links().watch_messages(links));
             tokio::time::sleep(self.stage.unit.mul_f64(BASELINE)).await;
@@ -118,9 +121,9 @@ impl<'a> Player<'a> {
         next: Option<&Step>,
     ) -> Result<(), String> {
         // The step may cause the awaited message at once. But the links hold their messages during a step after a wait.
-        let is_held = before.is_some_and(is_wait_for_message) && !is_wait_for_message(step);
-        let is_trigger = next.is_some_and(is_wait_for_message) && !is_wait_for_message(step);
-        if is_wait_for_message(step) && before.is_none_or(is_wait_for_message) {
+        let is_held = before.is_some_and(Step::waits_for_message) && !step.waits_for_message();
+        let is_trigger = next.is_some_and(Step::waits_for_message) && !step.waits_for_message();
+        if step.waits_for_message() && before.is_none_or(Step::waits_for_message) {
             self.await_message(Some(step));
         } else if is_trigger && !is_held {
             self.name_roles_of(step);
@@ -153,7 +156,7 @@ impl<'a> Player<'a> {
         }
 
         // Reads would be messages too, and would delay the step that must follow a message at once.
-        if !is_trigger && !is_wait_for_message(step) {
+        if !is_trigger && !step.waits_for_message() {
             self.read_everywhere().await;
         }
         Ok(())
@@ -271,10 +274,34 @@ impl<'a> Player<'a> {
         let nodes = self.cast.nodes(nodes);
         let targets = targets.map_or_else(Vec::new, |roles| self.cast.nodes(roles));
 
+        // Under a fault, a refusal may be the very thing that the sequence tests.
+        let has_no_fault = self.stage.cluster.harms_of(self.stage.fault.id).is_empty();
+        let must_work = has_no_fault && !lock(self.played).completed.contains(action);
+        let began = Instant::now();
+
+        while let Some(error) = self.try_action(action, &nodes, &targets, is_hurried).await {
+            if !must_work {
+                return;
+            }
+            if !OF_MEMBERS.contains(&action) || began.elapsed() > MEMBERS_SETTLE {
+                return self.note_gap(format!("{action} failed before any fault: {error}"));
+            }
+            tokio::time::sleep(MEMBERS_SETTLE / 20).await;
+        }
+    }
+
+    /// Returns the last error, if the action has failed at a node before its deadline.
+    async fn try_action(
+        &mut self,
+        action: &'a str,
+        nodes: &[NodeId],
+        targets: &[NodeId],
+        is_hurried: bool,
+    ) -> Option<String> {
         let mut endings = Vec::new();
-        for node in nodes {
-            let involved = [&[node], &targets[..]].concat();
-            let ending = self.actions.start(action, node, targets.clone());
+        for &node in nodes {
+            let involved = [&[node], targets].concat();
+            let ending = self.actions.start(action, node, targets.into());
             endings.push((ending, self.deadline(&involved, is_hurried)));
         }
 
@@ -286,13 +313,7 @@ impl<'a> Player<'a> {
                 Err(_) => self.open_actions.push(ending),
             }
         }
-
-        // Under a fault, a refusal may be the very thing that the sequence tests.
-        let is_untouched = self.stage.cluster.harms_of(self.stage.fault.id).is_empty();
-        let has_never_worked = !lock(self.played).completed.contains(action);
-        if let Some(error) = errors.pop().filter(|_| is_untouched && has_never_worked) {
-            self.note_gap(format!("{action} failed before any fault: {error}"));
-        }
+        errors.pop()
     }
 
     pub(super) async fn read_everywhere(&mut self) {
@@ -303,10 +324,8 @@ impl<'a> Player<'a> {
                 && cluster.processes().is_running(*node)
         });
 
-        let mut awaited = nodes.clone();
-        awaited.retain(|node| !self.cast.is_hindered(*node));
         let deadline = Instant::now() + self.briefly();
-        self.clients.read_newest(&nodes, &awaited, deadline).await;
+        self.clients.read_newest(&nodes, deadline).await;
     }
 
     /// Returns the time until which a step waits for a request that needs these nodes.
@@ -328,8 +347,4 @@ impl<'a> Player<'a> {
     pub(super) fn note_gap(&self, gap: String) {
         lock(self.played).gap.get_or_insert(gap);
     }
-}
-
-fn is_wait_for_message(step: &Step) -> bool {
-    matches!(step, Step::Wait(Event::Message { .. }))
 }

@@ -13,6 +13,7 @@ use records::series::tried::Tried;
 
 mod admission;
 mod breadth;
+mod sequences;
 
 fn swarm() -> Swarm {
     // The store has no marked port.

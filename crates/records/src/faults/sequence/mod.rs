@@ -214,6 +214,11 @@ impl Step {
         }
     }
 
+    /// Returns true if the step waits for a message.
+    pub fn waits_for_message(&self) -> bool {
+        matches!(self, Step::Wait(Event::Message { .. }))
+    }
+
     /// Returns the name of the plain fault or of the action that does the same. `None` if the step does no harm.
     pub fn acts_as(&self) -> Option<&str> {
         match self {

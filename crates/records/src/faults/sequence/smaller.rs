@@ -16,11 +16,14 @@ pub struct Smaller {
 impl Sequence {
     /// Returns the sequences that lack a step, and then those with a plainer step.
     ///
-    /// Later steps go first, because all steps after the decisive one are idle.
+    /// A wait for a message goes first, because it makes every other experiment less reliable. Then later steps go before
+    /// earlier ones, because all steps after the decisive one are idle.
     pub fn smaller(&self) -> Vec<Smaller> {
         let mut all = Vec::new();
 
-        for (position, step) in self.steps.iter().enumerate().rev() {
+        let mut steps = Vec::from_iter(self.steps.iter().enumerate().rev());
+        steps.sort_by_key(|(_, step)| !step.waits_for_message());
+        for (position, step) in steps {
             let mut sequence = self.clone();
             sequence.steps.remove(position);
             all.push(Smaller {

@@ -92,7 +92,7 @@ fn losses_of(evidence: &Evidence<'_>, span: &Span, node: &str) -> Vec<Loss> {
             claimed_ns.saturating_sub(nanos(evidence.failover().max(CAUSE_WITHIN)))..answered_ns;
         if evidence.operated.within_ns(cause_ns.start, cause_ns.end) == 0 {
             // One thread that waits for a CPU can cost the leadership, while another one answers the monitor in time.
-            let was_busy = [&evidence.starved, &evidence.overloaded]
+            let was_busy = [&evidence.starved, &evidence.crowded]
                 .iter()
                 .any(|times| times.within_ns(cause_ns.start, cause_ns.end) > 0);
 

@@ -53,8 +53,8 @@ struct Evidence<'a> {
     promised: Option<Terms>,
     /// Times in which the machine may be to blame.
     starved: Pauses,
-    /// Times in which it was overloaded, even if the nodes answered promptly.
-    overloaded: Pauses,
+    /// Times in which threads waited for a CPU, even if the nodes answered promptly.
+    crowded: Pauses,
     /// Times in which an operator's action ran.
     operated: Pauses,
     actions: Vec<&'a ActionRun>,
@@ -295,7 +295,7 @@ impl<'a> Evidence<'a> {
                 latency: true,
             }),
             starved: Pauses::new([]),
-            overloaded: Pauses::overloads(&run.observations),
+            crowded: Pauses::crowds(&run.observations),
             operated: Pauses::new(actions.iter().map(|action| action.time_ns())),
             actions,
             statuses,

@@ -515,6 +515,12 @@ fn a_leader_must_stay_unless_the_machine_is_to_blame() {
         duration_ns: END * TENTH,
     }];
     assert_excused!(story.run(), Unknown, Excuse::LateNodes { elections: 11 });
+
+    story.others = vec![Observation::Crowded {
+        time_ns: END * TENTH,
+        duration_ns: END * TENTH,
+    }];
+    assert_excused!(story.run(), Unknown, Excuse::LateNodes { elections: 11 });
 }
 
 #[test]

@@ -5,6 +5,7 @@ mod gone;
 mod identity;
 mod inquiry;
 mod obligations;
+mod shrinking;
 
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;

@@ -1,0 +1,69 @@
+//! Tests of the share of sequences and of crash states.
+
+use super::*;
+
+fn with_sequences() -> Swarm {
+    let mut swarm = past_basics();
+    swarm.faults.push(faults::SEQUENCE.name.into());
+    swarm
+}
+
+fn time_of(plans: &[Plan], counts: impl Fn(&Stimulus) -> bool) -> Duration {
+    let stimuli = plans.iter().map(|plan| &plan.stimulus);
+    stimuli
+        .filter(|stimulus| counts(stimulus))
+        .map(|stimulus| stimulus.time)
+        .sum()
+}
+
+#[test]
+fn sequences_come_first_and_get_half_of_the_time() {
+    let plans = in_a_row(&with_sequences(), 200, &fixture::usual_plan());
+    assert!(plans[0].stimulus.plays_sequences());
+
+    let share =
+        time_of(&plans, Stimulus::plays_sequences).div_duration_f64(time_of(&plans, |_| true));
+    assert!((0.45..0.55).contains(&share), "{share}");
+
+    for plan in plans.iter().filter(|plan| plan.stimulus.plays_sequences()) {
+        assert!(crate::sequences::check(plan).is_ok());
+        assert!(plan.layout().size() >= 3 && plan.stimulus.load.preload.is_none());
+    }
+}
+
+#[test]
+fn half_of_the_time_under_load_tests_crash_states() {
+    let mut swarm = Swarm {
+        saves_states: true,
+        ..with_sequences()
+    };
+    let mut turns = Vec::new();
+
+    for seed in 0..200 {
+        let mut plan = swarm.plan(seed, &fixture::usual_plan());
+        let theme = swarm.recipe(seed, &plan).unwrap().theme;
+        plan.stimulus.crash_states = swarm.is_turn_of_crash_states(&plan);
+        swarm.begins(theme, &plan, &[]);
+        turns.push(plan);
+    }
+
+    let with_states = time_of(&turns, |stimulus| stimulus.crash_states);
+    let under_load = time_of(&turns, |stimulus| !stimulus.plays_sequences());
+    let share = with_states.div_duration_f64(under_load);
+    assert!((0.45..0.55).contains(&share), "{share}");
+}
+
+#[test]
+fn a_swarm_whose_only_workload_has_no_keys_plays_no_sequences() {
+    let plays = |workload: &str| {
+        let swarm = Swarm {
+            workloads: vec![workload.into()],
+            ..with_sequences()
+        };
+        let mut base = fixture::usual_plan();
+        base.stimulus.workload = workload.into();
+        swarm.fitted_to(&base).plays_sequences()
+    };
+
+    assert!(plays("register") && !plays(workloads::bank::NAME));
+}

@@ -1,0 +1,46 @@
+//! Tests of the fault `sequence` on the built-in store.
+
+use crate::runner::{directory_with, read, run};
+
+const SMALL: &str = "--nodes 3 --time 1 --seed 1 --quiet";
+
+fn schedule(steps: &str) -> String {
+    format!("[[fault]]\nfault = 'sequence'\nfailover = '300ms'\nsteps = \'\'\'\n{steps}\n\'\'\'")
+}
+
+#[test]
+fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
+    let steps = schedule("write at A\ncut A # the others go on\nwait for service");
+    let directory = directory_with(&[("steps.toml", &steps)]);
+    let flags = format!("{SMALL} --schedule steps.toml");
+
+    run(directory.path(), &flags).expect(0, &["1 sequence"]);
+
+    let words = "2. Cut off leader A.";
+    run(directory.path(), &format!("{flags} --reads-are-stale")).expect(1, &[words]);
+    assert!(read(directory.path(), "results/latest/report.html").contains("Cut off leader A."));
+}
+
+#[test]
+fn a_message_that_never_comes_leaves_the_run_unknown() {
+    let steps = schedule("cut B; wait for message 900 from A to C; restart C");
+    let directory = directory_with(&[("steps.toml", &steps)]);
+
+    run(directory.path(), &format!("{SMALL} --schedule steps.toml"))
+        .expect(2, &["message 900 from A to C never came"]);
+}
+
+#[test]
+fn wrong_steps_are_refused_before_a_node_starts() {
+    for (steps, code, words) in [
+        ("cut A; hael", 65, "did you mean 'heal'?"),
+        ("cut B+C+D", 65, "the steps name 4 nodes"),
+    ] {
+        let directory = directory_with(&[("steps.toml", &schedule(steps))]);
+        run(directory.path(), &format!("{SMALL} --schedule steps.toml")).expect(code, &[words]);
+    }
+
+    let directory = directory_with(&[]);
+    run(directory.path(), "--nemesis sequence,kill").expect(64, &["test kill in another run"]);
+    run(directory.path(), "--nemesis sequence --workload bank").expect(69, &["another --workload"]);
+}
