@@ -1,6 +1,6 @@
 //! Tests of the fault `sequence` on the built-in store.
 
-use crate::runner::{directory_with, read, run};
+use crate::runner::{NODE, directory_with, read, run};
 
 const SMALL: &str = "--nodes 3 --time 1 --seed 1 --quiet";
 
@@ -11,13 +11,19 @@ fn schedule(steps: &str) -> String {
 #[test]
 fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
     let steps = schedule("write at A\ncut A # the others go on\nwait for service");
-    let directory = directory_with(&[("steps.toml", &steps)]);
-    let flags = format!("{SMALL} --schedule steps.toml");
+    let system = include_str!("../../examples/node.toml").replace("../target/debug/node", NODE);
+    let local = system.replace("[client]", "[client]\nsettings.reads = 'stale'");
+    let files = [
+        ("steps.toml", &*steps),
+        ("right.toml", &system),
+        ("local.toml", &local),
+    ];
+    let directory = directory_with(&files);
+    let flags = |system| format!("{SMALL} --schedule steps.toml --system {system}");
 
-    run(directory.path(), &flags).expect(0, &["1 sequence"]);
+    run(directory.path(), &flags("right.toml")).expect(0, &["played: 1 sequence"]);
 
-    let words = "2. Cut off leader A.";
-    run(directory.path(), &format!("{flags} --reads-are-stale")).expect(1, &[words]);
+    run(directory.path(), &flags("local.toml")).expect(1, &["2. Cut off leader A."]);
     assert!(read(directory.path(), "results/latest/report.html").contains("Cut off leader A."));
 }
 

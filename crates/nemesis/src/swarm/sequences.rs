@@ -90,8 +90,8 @@ impl Swarm {
             return sequences.time <= sequences.other_time;
         }
 
-        // The basic faults must not wait until all these clusters have started.
-        let waits_for_others = !sequences.running.is_empty() && sequences.others.is_empty();
+        // The other faults must not wait until all these clusters have started. On a crowded machine that never happens.
+        let waits_for_others = sequences.others.is_empty() && sequences.time > sequences.other_time;
         sequences.running.len() < self.sequences_at_once() && !waits_for_others
     }
 

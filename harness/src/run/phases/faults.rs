@@ -54,9 +54,13 @@ impl MainPhase {
         let load = testbed.plan.for_workload();
         let workload = testbed.workload();
 
+        // The recovery has begun already if a sequence has waited for it in vain.
+        let unrecovered = cluster.serving().unrecovered();
+        let ended = unrecovered.map_or_else(Instant::now, |(_, since)| *since);
+
         MainPhase {
             began_monotonic_ns: host_info::monotonic_ns().saturating_sub(age_ns),
-            ended_ns: cluster.now_ns(),
+            ended_ns: nanos(ended.saturating_duration_since(cluster.began())),
             is_decided: false,
             is_interrupted: testbed.stop.by_user(),
             recovers_within: cluster.profile().recovers_within,
@@ -269,7 +273,7 @@ async fn heal(testbed: Testbed<'_>) {
     cluster.serving().set_undisturbed_from(None);
     cluster.heal_all();
 
-    if testbed.may_lack_voters() {
+    if testbed.may_lack_voters() && cluster.serving().unrecovered().is_none() {
         // Make every node a voter again, because other faults may have prevented that. Ignore an error here: the wait for
         // recovery reports it.
         let _ = membership::restore(cluster, cluster.profile().recovers_within).await;

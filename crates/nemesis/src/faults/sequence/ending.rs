@@ -68,11 +68,12 @@ impl Player<'_> {
         let agree = async {
             let mut all_vote = true;
             if cluster.members().has_unconfirmed_change() {
-                // The wait below names the nodes that stay out.
                 all_vote = membership::restore(cluster, limit).await.is_ok();
             }
 
-            let agreed = recovery::wait(cluster, limit).await;
+            // After a failed restore, the cluster has had its time. The wait then only names what is missing.
+            let left = if all_vote { limit } else { limit / 5 };
+            let agreed = recovery::wait(cluster, left).await;
             if agreed.is_ok() && all_vote && cluster.reports() == Reports::Log {
                 cluster.members().confirm_all_vote();
             }

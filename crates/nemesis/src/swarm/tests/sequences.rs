@@ -32,6 +32,25 @@ fn sequences_come_first_and_get_half_of_the_time() {
 }
 
 #[test]
+fn both_kinds_of_episodes_take_turns_on_a_machine_with_room_for_one() {
+    let mut swarm = Swarm {
+        jobs: None,
+        ..with_sequences()
+    };
+    let mut plans = Vec::new();
+
+    for seed in 0..200 {
+        let (_, plan) = begin(&mut swarm, seed, &fixture::usual_plan());
+        swarm.sequences.ended(&plan);
+        plans.push(plan);
+    }
+
+    let share =
+        time_of(&plans, Stimulus::plays_sequences).div_duration_f64(time_of(&plans, |_| true));
+    assert!((0.45..0.55).contains(&share), "{share}");
+}
+
+#[test]
 fn half_of_the_time_under_load_tests_crash_states() {
     let mut swarm = Swarm {
         saves_states: true,
