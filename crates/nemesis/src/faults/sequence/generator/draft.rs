@@ -14,8 +14,10 @@ pub(super) const A: Role = Role::Named(Letter::A);
 
 /// Highest number of a message. An election alone can take half of that.
 const LAST_MESSAGE: u32 = 12;
-/// Number by which a sequence may wait for more messages than a situation has had so far.
-const FURTHER_MESSAGES: u32 = 1;
+/// Number of messages that nearly every situation has.
+const FIRST_MESSAGES: u32 = 3;
+/// Share of the waits for a later message than a situation is known to have. Such a wait is often in vain.
+const FURTHER: f64 = 0.15;
 /// Numbers of writes in a burst. One log is then longer than another by more than a few entries.
 const BURST: Range<u32> = 4..13;
 
@@ -227,8 +229,13 @@ impl<'a> Draft<'a> {
         let situation = format!("{situation} {direction}");
 
         let known = self.earlier.most_messages(&situation);
-        let last = known.map_or(LAST_MESSAGE, |most| most + FURTHER_MESSAGES);
-        let number = self.rng.random_range(1..=last.min(LAST_MESSAGE));
+        let sure = known.unwrap_or(FIRST_MESSAGES).clamp(1, LAST_MESSAGE - 1);
+        let numbers = match known {
+            _ if !self.chance(FURTHER) => 1..=sure,
+            Some(_) => sure + 1..=sure + 1,
+            None => sure + 1..=LAST_MESSAGE,
+        };
+        let number = self.rng.random_range(numbers);
 
         self.situation = Some(situation);
         self.wait_for(Event::Message { number, from, to });

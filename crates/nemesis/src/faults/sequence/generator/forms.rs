@@ -3,7 +3,7 @@
 //! Most published bugs of replication need one node whose state has become stale, and then a majority that depends on
 //! that node. A write in between often repairs the state, so many sequences have none there.
 
-use records::faults::sequence::{Control, Event, Form, Links, Role, Sequence, Step};
+use records::faults::sequence::{Control, Event, Form, Links, Means, Role, Sequence, Step};
 
 use super::Generated;
 use super::draft::{A, Absence, Draft, Happening};
@@ -116,6 +116,9 @@ impl Draft<'_> {
                 let events = self.pick(&[(0, 1), (1, 3), (2, 1)]);
                 for _ in 0..if round == 1 { events } else { events / 2 } {
                     self.happen(leader, &at_old_leader);
+                }
+                if round < rounds && self.chance(0.5) {
+                    self.maybe_restart_absent(leader);
                 }
             }
 
@@ -256,7 +259,25 @@ impl Draft<'_> {
 
         if absence == Absence::Isolated && self.chance(0.7) {
             self.write(A);
+            self.maybe_restart_absent(A);
         }
+    }
+
+    /// A node that restarts while it is cut off keeps its stale data, but loses its role and its unsent messages. The
+    /// replies to those messages would otherwise update the node as soon as it returns.
+    fn maybe_restart_absent(&mut self, node: Role) {
+        if node == Role::Leader || !self.can(Happening::Restart) || !self.chance(0.5) {
+            return;
+        }
+
+        // Without a reset, the kernel goes on sending for a process that has ended.
+        let mut newest_first = self.steps.iter_mut().rev();
+        let block = newest_first.find(|step| matches!(step, Step::Block(..)));
+        if let Some(Step::Block(means, Links::Around(_))) = block {
+            *means = Means::Reset;
+        }
+        self.steps
+            .push(Step::Process(Control::Restart, node.into()));
     }
 
     /// Makes a node miss writes. Returns that node, which is still absent.
