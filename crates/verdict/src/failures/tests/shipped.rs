@@ -216,6 +216,8 @@ const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(
         "exited with 2", "invalid freelist page: N, page type is unknown<N>, in bbolt.(*freelist).read"))
         .damaging("member/snap/db"),
+    bug("etcd", ["3.4.23", "3.5.0"], "membership", Shows::Symptom(Class::NoRecovery, "recovery", "a node does not answer"))
+        .after("failed to publish local member to cluster through raft"),
 
     bug("galera:safe", GALERA, "kill", Shows::Line(
         "", "2 [ERROR] WSREP: Writeset deserialization failed: Unsupported WS version: 0", ["version: 0", "version: 7"])),
