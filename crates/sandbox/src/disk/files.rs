@@ -633,7 +633,7 @@ impl Files {
 
     /// Returns the entries of an open folder. A program that reads from the start gets the present ones.
     pub(super) fn list(&self, opened: &Open, from_start: bool) -> io::Result<Arc<Vec<Entry>>> {
-        self.read_back.note_listing();
+        self.read_back.note_read_of_names();
         let mut listed = lock(&opened.entries);
         if let Some(entries) = listed.as_ref().filter(|_| !from_start) {
             return Ok(entries.clone());

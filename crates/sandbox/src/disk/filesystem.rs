@@ -479,6 +479,10 @@ impl Filesystem for Kernel {
 
     fn readlink(&self, _: &Request, id: INodeNo, reply: ReplyData) {
         let target = or_reply!(self.0.at(id.0, |path| fs::read_link(path)), reply);
+        // A link that leads out of the disk is how a store keeps its data elsewhere.
+        if !target.is_absolute() && !target.starts_with("..") {
+            self.0.read_back.note_read_of_names();
+        }
         reply.data(target.as_os_str().as_encoded_bytes());
     }
 

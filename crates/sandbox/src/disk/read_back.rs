@@ -40,8 +40,8 @@ impl ReadBack {
         }
     }
 
-    /// Notes that a directory was listed. A store may keep its data in the names of files.
-    pub(super) fn note_listing(&self) {
+    /// Notes that a directory was listed or a symbolic link was read. A store may keep its data in names.
+    pub(super) fn note_read_of_names(&self) {
         let mut stage = lock(&self.0);
         if matches!(*stage, Stage::Written(_)) {
             *stage = Stage::Happened;

@@ -16,6 +16,8 @@ pub struct OpenFiles {
     pub written: BTreeSet<PathBuf>,
     /// Files with a shared and writable memory map.
     pub mapped: BTreeSet<PathBuf>,
+    /// Files with a shared memory map that is only for reading.
+    pub mapped_for_reading: BTreeSet<PathBuf>,
     /// The arguments and the values of variables, each taken as a path. Most of them name no file.
     pub named: BTreeSet<PathBuf>,
     /// The working directories.
@@ -55,10 +57,13 @@ impl OpenFiles {
 
         for line in maps.split(|byte| *byte == b'\n') {
             let access = line.split(|byte| *byte == b' ').nth(1);
-            if matches!(access, Some([_, b'w', _, b's']))
-                && let Some(start) = line.iter().position(|byte| *byte == b'/')
-            {
-                self.mapped.insert(OsStr::from_bytes(&line[start..]).into());
+            let files = match access {
+                Some([_, b'w', _, b's']) => &mut self.mapped,
+                Some([_, _, _, b's']) => &mut self.mapped_for_reading,
+                _ => continue,
+            };
+            if let Some(start) = line.iter().position(|byte| *byte == b'/') {
+                files.insert(OsStr::from_bytes(&line[start..]).into());
             }
         }
     }

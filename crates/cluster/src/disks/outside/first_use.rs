@@ -14,6 +14,7 @@ pub(super) struct FirstUse {
     /// Created for the first file, because a user has few instances, and most runs need none.
     instance: Option<OwnedFd>,
     unused: HashMap<i32, PathBuf>,
+    watched: BTreeSet<PathBuf>,
     read: BTreeSet<PathBuf>,
 }
 
@@ -29,6 +30,7 @@ impl FirstUse {
             && let Ok(watch) = inotify::add_watch(instance, path, uses)
         {
             self.unused.insert(watch, path.into());
+            self.watched.insert(path.into());
         }
     }
 
@@ -53,6 +55,11 @@ impl FirstUse {
         if self.unused.values().any(|unused| unused == path) {
             self.read.insert(path.into());
         }
+    }
+
+    /// Counts a map that is only for reading also if a change is known already, because maps are noticed late.
+    pub(super) fn note_map_for_reading(&mut self, path: &Path) {
+        self.read.extend(self.watched.get(path).cloned());
     }
 
     /// Returns true if the first use of a watched file was a read.

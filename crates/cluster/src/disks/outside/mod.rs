@@ -1,9 +1,10 @@
 //! Finds a node that keeps its data outside its disk, where no power loss reaches the data.
 //!
 //! A file elsewhere may also be a log of messages, a lock file or a scratch file. It counts as data if it has changed while the
-//! node served, and if its first use after a power loss was a read. If the node was not seen with the file open, a client or a
-//! probe may be the writer, so the file counts only if the node has read nothing back from its own disk.
+//! node served, and if its first use after a power loss was a read. If the node also reads its own disk back, the
+//! content of the file decides.
 
+mod content;
 mod first_use;
 mod places;
 mod sampler;
@@ -11,7 +12,10 @@ mod sampler;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use sandbox::process::OpenFiles;
+
 use crate::DiskControl;
+use content::Content;
 use first_use::FirstUse;
 use records::node::NodeId;
 use records::result::not_tested::NotTested;
@@ -61,10 +65,13 @@ impl Observed {
         }
     }
 
-    fn note_maps(&mut self, mapped: &BTreeSet<PathBuf>) {
+    fn note_maps(&mut self, open: &OpenFiles) {
         self.first_use.update();
-        for path in mapped {
+        for path in &open.mapped {
             self.first_use.note_map(path);
+        }
+        for path in &open.mapped_for_reading {
+            self.first_use.note_map_for_reading(path);
         }
     }
 
@@ -111,7 +118,7 @@ impl DiskControl<'_> {
         suspects.sort_by_key(|(_, path, file)| (!observed.first_use.was_read(path), file.writer));
 
         let data = suspects.iter().find(|(node, path, file)| {
-            observed.first_use.was_read(path) && self.is_written_by(*node, file.writer)
+            observed.first_use.was_read(path) && self.has_data(*node, path, file.writer)
         });
         if let Some((node, path, _)) = data {
             let reason = format!(
@@ -162,13 +169,17 @@ impl DiskControl<'_> {
         file.is_shared && self.0.nodes().len() > 1
     }
 
-    fn is_written_by(self, node: NodeId, writer: Writer) -> bool {
+    /// Decides about a file whose first use after a power loss was a read.
+    fn has_data(self, node: NodeId, path: &Path, writer: Writer) -> bool {
+        let is_only_source = !self.of(node).was_read_back();
+        let content = || Content::of(path, self.0.addresses.folder());
+
         match writer {
-            Writer::Node => true,
+            Writer::Node => is_only_source || content() != Content::Other,
             // One of several services may be a proxy, which has no data at all.
-            Writer::Likely => {
-                !self.of(node).was_read_back() && !self.0.addresses.layout().has_several()
-            }
+            Writer::Likely if self.0.addresses.layout().has_several() => false,
+            // A client or a probe may be the writer, so only the keys are evidence enough.
+            Writer::Likely => is_only_source || content() == Content::Keys,
             Writer::Possible => false,
         }
     }

@@ -108,7 +108,7 @@ fn sample(
 
     // A node that opens a file for each write is seldom caught with the descriptor.
     let is_due = life.searched.is_none_or(|at| at.elapsed() > SEARCH_EVERY);
-    if is_due && !cluster.disks().of(node).was_read_back() {
+    if is_due {
         life.searched = Some(Instant::now());
         changed.extend(search(&open, since, places));
     }
@@ -122,7 +122,7 @@ fn sample(
         let is_shared = places.of_file(&path) == Place::Shared;
         observed.add(node, path, OutsideFile { writer, is_shared });
     }
-    observed.note_maps(&open.mapped);
+    observed.note_maps(&open);
 }
 
 fn open_files(cluster: &Cluster, node: NodeId) -> OpenFiles {

@@ -320,14 +320,17 @@ pub(super) fn show(obligations: &[Obligation], verdicts: &mut Vec<Verdict>) {
         }
     }
 
-    // The first of the gravest reasons usually explains the rest. But each idle fault has its own.
+    // The first of the gravest reasons usually explains the rest. But each idle fault has its own, and so has data
+    // that no power loss reaches.
     let Some(gravest) = others.iter().rev().max_by_key(|unmet| unmet.shortfall) else {
         return;
     };
     let is_effect = |unmet: &Unmet| matches!(unmet.subject, Subject::Effect(_));
-    let shown = others
-        .iter()
-        .filter(|unmet| *unmet == gravest || is_effect(gravest) && is_effect(unmet));
+    let shown = others.iter().filter(|unmet| {
+        *unmet == gravest
+            || unmet.subject == Subject::PowerLosses
+            || is_effect(gravest) && is_effect(unmet)
+    });
     let mut reasons = Vec::from_iter(shown.map(|unmet| unmet.reason.as_str()));
     reasons.dedup();
     let output = Output::undecided(reasons.join("; ")).by(catalogue::MINIMUM_WORK.name);
