@@ -9,7 +9,7 @@ use super::expression;
 
 pub(super) const HIDDEN: &str = "******";
 /// Parts of the names of flags, fields and variables whose value may be a credential.
-const NAMES: &str = r"pass(?:word|wd|phrase)|requirepass|masterauth|[_-](?:pass|pwd?)\b|secret|token|credential|cookie|(?:access|account|admin|api|app|auth|client|encryption|licen[cs]e|master|private|signing)[_.-]?key";
+const NAMES: &str = r"pass(?:word|wd|phrase|code)|(?:admin|db|require|root|user)pass|masterauth|[_-](?:pass|pwd?)\b|secret|token|jwt|credential|cookie|(?:access|account|admin|api|app|auth|client|db|encryption|hmac|licen[cs]e|master|private|signing)[_.-]?key";
 /// A quote, perhaps escaped for JSON or for a shell.
 const QUOTE: &str = r#"(?:'\\''|'"'"'|\\?["'])"#;
 const QUOTED: &str = r#"(?:[^\n"'\\]|\\[^\n"'])+"#;
@@ -34,6 +34,10 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 
     let places = [
         r"://[^\s:/@]*:([^\s/]+)@".into(),
+        // A password may have a slash, but a port before a path is no password.
+        r"://[^\s:/@]*:(\d*[^\s/@\d{][^\s/@]*/[^\s@]*)@".into(),
+        r"\bhttps?://([^\s:/@]+)@".into(),
+        r#"[\w.-]*:([^\s@"']+)@(?:tcp|unix)\("#.into(),
         format!(r"(?i)(?:authorization|x-auth){QUOTE}? *[=:] *{QUOTE}?(?:[\w-]+ +)?({QUOTED})"),
         format!(r"(?i)\bcookie: *({QUOTED})"),
         format!(r"(?i)\bbearer +({word})"),
@@ -53,15 +57,18 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
 /// Returns true if a flag, setting or variable with this name and this value holds a credential.
 pub fn is_credential(name: &str, value: &str) -> bool {
     static NAME: LazyLock<Regex> =
-        LazyLock::new(|| expression(&format!(r"(?i){NAMES}|^-*(?:pass|pwd?|licen[cs]e)$")));
+        LazyLock::new(|| expression(&format!(r"(?i){NAMES}|^-*(?:auth|pass|pwd?|licen[cs]e)$")));
     // These names describe a credential, such as `password-file`, or only resemble one, such as `tokenizer`.
     static OTHER: LazyLock<Regex> = LazyLock::new(|| {
         expression(
-            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|tokens|secretar|-pass-|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
+            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|(?:^-*|(?:max|min|num)[_-]?)tokens|tokens[_-]|secretar|-pass-|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
         )
     });
-    static SWITCH: LazyLock<Regex> =
-        LazyLock::new(|| expression(r"(?i)^(?:|true|false|yes|no|on|off|none|0|1)$"));
+    static SWITCH: LazyLock<Regex> = LazyLock::new(|| {
+        expression(
+            r"(?i)^(?:|true|false|yes|no|on|off|none|0|1|trust|peer|ident|md5|basic|scram[\w-]*)$",
+        )
+    });
 
     NAME.is_match(name.as_bytes())
         && !OTHER.is_match(name.as_bytes())
@@ -87,9 +94,11 @@ pub(super) fn in_text(text: &str) -> Vec<Credential> {
 
 fn after_names(text: &str) -> Vec<Credential> {
     static NAME: LazyLock<Regex> = LazyLock::new(|| expression(r"[\w.-]+"));
+    static REST_OF_WORD: LazyLock<Regex> =
+        LazyLock::new(|| expression(r#"^(?:&[^\s"';&|()<>]+)+"#));
     static VALUE: LazyLock<Regex> = LazyLock::new(|| {
         expression(
-            r#"^(=|\\?["'] *: *|: +| +)(?:'([^'\n]+)'|"((?:[^"\\\n]|\\.)+)"|\\"([^"\\\n]+)|((?:[^\s"';&|()<>\\]|\\.)+))"#,
+            r#"^(=| += +|\\?["'] *: *|: +| +)(?:'([^'\n]+)'|"((?:[^"\\\n]|\\.)+)"|\\"([^"\\\n]+)|((?:[^\s"';&|()<>\\]|\\.)+))"#,
         )
     });
 
@@ -108,16 +117,25 @@ fn after_names(text: &str) -> Vec<Credential> {
 
         // In `grep token orders` and `echo token: lost`, the name is an ordinary word.
         let is_quoted = parts.get(5).is_none();
+        let is_password = name.eq_ignore_ascii_case("password");
         let is_assigned = match parts[1][0] {
+            _ if parts[1].contains(&b'=') => true,
             b' ' if name.starts_with('-') => !value.as_bytes().starts_with(b"-"),
-            b' ' => is_quoted && name.eq_ignore_ascii_case("password"),
-            b':' => name.contains('-'),
+            b' ' => is_quoted && is_password,
+            b':' => name.contains('-') || is_password,
             _ => true,
         };
         if is_assigned && is_credential(&name, &String::from_utf8_lossy(value.as_bytes())) {
+            // Only in the query of a URL does an ampersand within a word end the value.
+            let mut end = place.end() + value.end();
+            if !is_quoted && !text[..place.start()].ends_with(['?', '&']) {
+                end += REST_OF_WORD
+                    .find(&text.as_bytes()[end..])
+                    .map_or(0, |rest| rest.len());
+            }
             found.push(Credential {
                 name: name.into(),
-                range: place.end() + value.start()..place.end() + value.end(),
+                range: place.end() + value.start()..end,
             });
         }
     }
@@ -161,9 +179,11 @@ fn whole_value(previous: &str, argument: &str) -> Option<Credential> {
         text.chars()
             .all(|letter| letter.is_alphanumeric() || "_.-".contains(letter))
     };
+    let is_flag =
+        argument.starts_with("--") || argument.starts_with('-') && argument.len() < super::SHORTEST;
     if previous.starts_with('-')
         && is_name(previous)
-        && !argument.starts_with('-')
+        && !is_flag
         && is_credential(previous, argument)
     {
         return Some(Credential {
@@ -231,6 +251,33 @@ pub fn without_credentials(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_whole_credential_of_each_usual_form_is_found() {
+        for (arguments, secret) in [
+            ("https://§@git.example/x", "oak-4711"),
+            ("app:§@tcp(db:3306)/app", "oak-4711"),
+            ("postgres://app:§@db/app", "oak/4711"),
+            ("db://host?password=§&user=app", "oak-4711"),
+            ("host=db password=§ user=app", "oak&4711"),
+            ("host=db password = §", "oak-4711"),
+            ("password: §", "oak-4711"),
+            ("--password|§", "-oak-4711"),
+            ("--auth|§", "oak-4711"),
+            ("DBPASS=§", "oak-4711"),
+            ("--api-tokens=§", "oak-4711"),
+            ("--hmac-key=§", "oak-4711"),
+        ] {
+            let line = arguments.replace('§', secret);
+            let mut found = credentials_in(&Vec::from_iter(line.split('|').map(String::from)));
+            found.dedup();
+            assert_eq!(found, [secret], "{line}");
+        }
+
+        let harmless = "--num-tokens=256 --auth trust --password --verbose http://db:80/a@b";
+        let arguments = Vec::from_iter(harmless.split(' ').map(String::from));
+        assert_eq!(credentials_in(&arguments), [""; 0]);
+    }
 
     #[test]
     fn credentials_are_hidden_and_nothing_else() {

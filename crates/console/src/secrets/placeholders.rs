@@ -85,8 +85,7 @@ impl Placeholders {
 
     /// Notes a variable of the user. An argument that has its value gets a placeholder too.
     pub fn add_variable(&mut self, name: &str, value: &str) {
-        // Ordeal reads the numbers in some flags, such as a timeout.
-        if value.len() >= SHORTEST && value.parse::<f64>().is_err() {
+        if value.len() >= SHORTEST {
             self.variables.insert(name_for(name), value.into());
         }
     }

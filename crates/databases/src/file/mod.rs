@@ -569,9 +569,8 @@ impl Database for Described {
         let tested = || self.file.config.under_test();
         tested().try_for_each(|service| flags::is_free(service, flag))?;
         if !flag.starts_with('-') {
-            return Err(format!(
-                "--node-flag '{flag}' does not begin with a dash: write --node-flag=--NAME=VALUE, and see node.split_flags"
-            ));
+            // The text may be the value of the flag before it, such as a password.
+            return Err("a --node-flag does not begin with a dash: write --node-flag=--NAME=VALUE, and see node.split_flags".into());
         }
         tested()
             .try_for_each(flags::reach_program)

@@ -27,10 +27,14 @@ impl Outputs {
         let after = after.map(|pair| pair[1].as_bytes());
         let joined = || (words.iter()).find_map(|word| word.as_bytes().strip_prefix(b"--junit="));
         let path = after.filter(|path| !path.starts_with(b"-")).or_else(joined);
-        // The value of `--env` may be a secret.
-        let shown = words
-            .iter()
-            .take_while(|word| !word.as_bytes().starts_with(b"--env"));
+        // Only the system file shows which of these values are secrets, and it may be unreadable.
+        let may_be_secret = |word: &OsString| {
+            let flags = ["--env", "--setting", "--node-flag"];
+            flags
+                .iter()
+                .any(|flag| word.as_bytes().starts_with(flag.as_bytes()))
+        };
+        let shown = words.iter().take_while(|word| !may_be_secret(word));
         let shown = Vec::from_iter(shown.map(|word| word.to_string_lossy().into_owned()));
         let shown = placeholders::for_display(&shown).into_iter();
         let shown = shown.map(|word| program::quoted(word.as_ref()));
