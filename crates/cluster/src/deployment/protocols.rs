@@ -186,6 +186,9 @@ pub trait SavedFiles: Sync {
     /// Leaves out the setup of the cluster, because its nodes begin with such files.
     fn skip_setup(&self);
 
+    /// Returns true if that setup has commands, for which a new node may rightly wait.
+    fn has_setup(&self) -> bool;
+
     /// Returns lines of `/etc/hosts` with which the nodes reach each other directly.
     fn host_names(&self) -> String {
         String::new()

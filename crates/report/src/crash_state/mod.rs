@@ -47,8 +47,13 @@ impl<'a> FailedCopy<'a> {
         }
 
         let flaw = self.incident.copy_flaw.as_ref();
+        let period = if self.state.has_nothing_at_stake() {
+            " in the first start"
+        } else {
+            ""
+        };
         format!(
-            "after {}, a copy {}",
+            "after {}{period}, a copy {}",
             simulated(self.state),
             flaw.map_or("fails", |flaw| flaw.kind.words())
         )

@@ -165,6 +165,7 @@ impl Copies<'_> {
             late_nodes: &[],
             load: Some(Load::SHORT),
             patience: Patience::Full,
+            repeats_first_start: false,
             measures_coverage: true,
             runs_checks: true,
         };

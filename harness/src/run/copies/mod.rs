@@ -54,6 +54,8 @@ struct Order<'a> {
     /// `None` if it gets only its first reads.
     load: Option<Load>,
     patience: Patience,
+    /// True if its crash has interrupted the first start, whose work it may have to do again.
+    repeats_first_start: bool,
     measures_coverage: bool,
     /// False if it goes without the user's checks.
     runs_checks: bool,

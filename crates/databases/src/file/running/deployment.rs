@@ -334,6 +334,10 @@ impl SavedFiles for Cluster {
         self.skips_setup.store(true, Relaxed);
     }
 
+    fn has_setup(&self) -> bool {
+        !self.commands.config.cluster.setup.is_empty()
+    }
+
     fn host_names(&self) -> String {
         advertised::direct_lines(&self.commands.addresses) + &self.commands.hosts()
     }

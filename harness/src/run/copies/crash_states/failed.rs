@@ -292,6 +292,7 @@ impl Copies<'_> {
             ),
             load: Some(Load::of(stored.map_or(0, |run| run.writes))),
             patience: Patience::Full,
+            repeats_first_start: state.has_nothing_at_stake(),
             measures_coverage: true,
             runs_checks: true,
         };

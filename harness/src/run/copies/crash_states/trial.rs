@@ -211,6 +211,7 @@ impl<'a> Bench<'a> {
             ),
             load: attempt.load,
             patience: attempt.patience,
+            repeats_first_start: state.has_nothing_at_stake(),
             measures_coverage: attempt.load.is_some(),
             runs_checks: attempt.runs_checks,
         };

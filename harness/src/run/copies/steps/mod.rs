@@ -245,6 +245,9 @@ impl Steps<'_> {
         let preload = plan.stimulus.load.preload;
         match self.order.patience {
             Patience::Short(limit) => limit,
+            Patience::Full if self.order.repeats_first_start => {
+                cluster.profile().recovers_within.max(plan.limits().start())
+            }
             Patience::Full => {
                 cluster
                     .profile()

@@ -13,6 +13,17 @@ use verdict::failures::{Class, Symptom};
 const MOST_SEARCHES: u32 = 3;
 
 impl Examination<'_> {
+    /// Returns true if the store itself keeps a copy from coming back after a crash in its first start.
+    pub(super) fn fails_first_start(&self, trial: &Trial) -> bool {
+        // A copy gets no setup of the cluster, so a node that still runs may only wait for that setup.
+        let saved_files = self.bench.copies.first.cluster.protocols().saved_files;
+        let has_crashed = |symptom: &Symptom| symptom.class == Class::Crash;
+        let may_await_setup = saved_files.is_some_and(|files| files.has_setup())
+            && !trial.judgement.symptoms().iter().any(has_crashed);
+
+        trial.judgement.fails_first_start() && !may_await_setup
+    }
+
     pub(super) fn signature(&self, trial: &Trial) -> Signature {
         let known = &self.bench.copies.options.known;
         let is_known = !known.entries.is_empty()
@@ -73,7 +84,7 @@ impl Examination<'_> {
         attempt: Attempt<'_>,
         mut trial: Trial,
     ) -> Result<(), Halt> {
-        if trial.has_nothing_at_stake && !trial.judgement.fails_first_start() {
+        if trial.has_nothing_at_stake && !self.fails_first_start(&trial) {
             let words = trial.judgement.words().unwrap_or_default();
             self.file.first_start.get_or_insert(format!(
                 "after {}, {}",

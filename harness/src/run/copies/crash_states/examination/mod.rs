@@ -412,7 +412,7 @@ impl<'a> Examination<'a> {
         let is_doubtful =
             trial.judgement.doubt.is_some() || self.may_be_only_slow(&trial) && !is_repeat(&trial);
         let may_fail_run = !trial.has_nothing_at_stake
-            || trial.judgement.fails_first_start() && !self.signature(&trial).is_known;
+            || self.fails_first_start(&trial) && !self.signature(&trial).is_known;
         if is_doubtful && may_fail_run {
             if self.postpone(attempt, &trial) {
                 return Ok((Outcome::Undecided, None));
