@@ -12,8 +12,12 @@ use crate::units::counted;
 use verdict::findings::Finding;
 
 /// Returns the page. Each run comes with the path of its folder, relative to the page, or `None` if the
-/// folder had no room for it.
-pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
+/// folder had no room for it. `left_out` names the failed crash states that are not in the folder.
+pub fn artifacts(
+    runs: &[(&CiRun, Option<PathBuf>)],
+    limit_mb: u64,
+    left_out: &[PathBuf],
+) -> String {
     let heads = ["Run", "Result", "What happened", "Repeat it"];
     let mut table = Table::new("The result leads to the report of the run.", &heads);
     for (run, folder) in runs {
@@ -25,13 +29,19 @@ pub fn artifacts(runs: &[(&CiRun, Option<PathBuf>)], limit_mb: u64) -> String {
         ]);
     }
     let missing = runs.iter().filter(|(_, folder)| folder.is_none()).count();
-    let about = match missing {
+    let mut about: String = match missing {
         0 => "All reports are in this directory.".into(),
         _ => format!(
             "{} are not in this directory, because it may have {limit_mb} MB, or because the run has none.",
             counted(missing as u64, "report")
         ),
     };
+    for state in left_out {
+        about += &format!(
+            " The crash state {} is left out, because its files exceed --artifacts-limit or contain a secret, such as a value of --env. Repeat that run to get the state.",
+            state.display()
+        );
+    }
     let heading = counted(runs.len() as u64, "run");
     small_page("Ordeal", &heading, &about, table.render())
 }

@@ -90,12 +90,16 @@ pub fn write(
     }
 
     // Findings bring their own states. A state can be large, so it must not take the room of a report.
+    let mut left_out = Vec::new();
     if morning.is_none() {
         for (source, to) in with_states
             .iter()
             .filter(|(source, to)| !is_same(source, to))
         {
-            pack_states(source, to, &mut left).map_err(|error| cannot_write(to, &error))?;
+            let states =
+                pack_states(source, to, &mut left).map_err(|error| cannot_write(to, &error))?;
+            let run = to.strip_prefix(folder).unwrap_or(to);
+            left_out.extend(states.left_out.iter().map(|state| run.join(state)));
         }
     }
 
@@ -104,8 +108,12 @@ pub fn write(
     } else {
         campaign::INDEX
     });
-    let written = fs::create_dir_all(folder)
-        .and_then(|()| write_whole(&page, report::artifacts(&listed, limit_mb).as_bytes()));
+    let written = fs::create_dir_all(folder).and_then(|()| {
+        write_whole(
+            &page,
+            report::artifacts(&listed, limit_mb, &left_out).as_bytes(),
+        )
+    });
     written.map_err(|error| cannot_write(&page, &error))
 }
 

@@ -142,9 +142,14 @@ impl Packer<'_> {
             return self.builder.append_file(name, &mut File::open(path)?);
         }
         if metadata.is_symlink() {
-            return self
-                .builder
-                .append_link(&mut header, name, fs::read_link(path)?);
+            // `append_link` would change `a//b` to `a/b`, unless the target is too long for the header.
+            let target = fs::read_link(path)?;
+            if header
+                .set_link_name_literal(target.as_os_str().as_encoded_bytes())
+                .is_err()
+            {
+                return self.builder.append_link(&mut header, name, target);
+            }
         }
 
         if metadata.file_type().is_socket() {
@@ -165,7 +170,10 @@ impl Packer<'_> {
         let mut records = vec![(MODIFIED.to_owned(), time.into_bytes())];
 
         for (name, value) in files::attributes(path)? {
-            let name = String::from_utf8_lossy(&name);
+            // An equals sign would end the name of the record, so it is escaped as in GNU tar.
+            let name = String::from_utf8_lossy(&name)
+                .replace('%', "%25")
+                .replace('=', "%3D");
             records.push(if value.contains(&b'\n') {
                 (
                     format!("{ENCODED_ATTRIBUTE}{name}"),
@@ -353,6 +361,7 @@ impl Facts {
 
     fn apply(&self, path: &Path) -> io::Result<()> {
         for (name, value) in &self.attributes {
+            let name = name.replace("%3D", "=").replace("%25", "%");
             rustix::fs::lsetxattr(path, name.as_str(), value, XattrFlags::empty())?;
         }
 

@@ -77,10 +77,12 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
         if let Some(problem) =
             crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan))
         {
-            return Err(unavailable(format!(
-                "{} can have no crash states here: {problem}; or drop --crash-states",
-                args.system
-            )));
+            return Err(unavailable(if plan.runs_one_program() {
+                format!("`ordeal crash` needs FUSE to record the program's files: {problem}")
+            } else {
+                let system = &args.system;
+                format!("{system} can have no crash states here: {problem}; or drop --crash-states")
+            }));
         }
         crash_states::add_to(&mut plan, &system.capabilities().features);
     }

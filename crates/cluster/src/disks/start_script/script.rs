@@ -150,6 +150,13 @@ impl Start {
         }
 
         if let Some(binary) = &self.words.binary {
+            let name = binary.installed.file_name().unwrap_or_default();
+            if ["sh", "bash", "dash"].iter().any(|shell| name == *shell) {
+                text += "\nif [ -n \"${BINARY-}\" ]; then\n  \
+                         echo 'BINARY would replace the shell: set node.binary in the system file, or edit the command in this script' >&2\n  \
+                         exit 64\n\
+                         fi\n";
+            }
             text += &format!(
                 "\n# BINARY is the program under test. Its tools are beside it.\n\
                  if [ -z \"${{BINARY-}}\" ]; then\n  \
