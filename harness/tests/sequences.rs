@@ -23,8 +23,8 @@ fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
 
     run(directory.path(), &flags("right.toml")).expect(0, &["played: 1 sequence"]);
 
-    run(directory.path(), &flags("local.toml")).expect(1, &["2. Cut off leader A."]);
-    assert!(read(directory.path(), "results/latest/report.html").contains("Cut off leader A."));
+    run(directory.path(), &flags("local.toml")).expect(1, &["2. Cut off A."]);
+    assert!(read(directory.path(), "results/latest/report.html").contains("Cut off A."));
 }
 
 #[test]
@@ -38,15 +38,19 @@ fn a_message_that_never_comes_leaves_the_run_unknown() {
 
 #[test]
 fn wrong_steps_are_refused_before_a_node_starts() {
-    for (steps, code, words) in [
-        ("cut A; hael", 65, "did you mean 'heal'?"),
-        ("cut B+C+D", 65, "the steps name 4 nodes"),
+    for (steps, words) in [
+        ("cut A; hael", "did you mean 'heal'?"),
+        ("cut B+C+D", "the steps name 4 nodes"),
     ] {
         let directory = directory_with(&[("steps.toml", &schedule(steps))]);
-        run(directory.path(), &format!("{SMALL} --schedule steps.toml")).expect(code, &[words]);
+        run(directory.path(), &format!("{SMALL} --schedule steps.toml")).expect(64, &[words]);
     }
 
     let directory = directory_with(&[]);
     run(directory.path(), "--nemesis sequence,kill").expect(64, &["test kill in another run"]);
-    run(directory.path(), "--nemesis sequence --workload bank").expect(69, &["another --workload"]);
+    run(
+        directory.path(),
+        "--nemesis sequence --workload transactions",
+    )
+    .expect(69, &["another --workload"]);
 }

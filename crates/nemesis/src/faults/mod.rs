@@ -408,8 +408,9 @@ mod tests {
                 specs.extend(words.iter().map(with).collect::<Vec<_>>());
             }
 
-            // A bare layout has no HTTP port, whatever its size.
+            // A bare layout has no HTTP port and no actions, whatever its size.
             specs.retain(|spec| spec.row().needs != records::faults::Capability::Requests);
+            specs.retain(|spec| spec.text("form") != Some("members"));
 
             for (spec, nodes) in specs
                 .iter()

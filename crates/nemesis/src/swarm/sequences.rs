@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use super::Swarm;
 use super::episode::whole_millis;
 use super::profile::cores;
-use crate::faults::{KILL, SEQUENCE};
+use crate::faults::{KILL, SEQUENCE, record};
 use cluster::deployment::recipe::{Load, Theme, one};
 use records::plan::fault_spec::Chosen;
 use records::plan::{FaultSpec, Plan};
@@ -175,7 +175,7 @@ impl Swarm {
         }
 
         if crate::sequences::check(&plan).is_err() {
-            self.faults.retain(|name| name != SEQUENCE.name);
+            self.faults.retain(|name| !record(name).directs_clients);
         }
         self
     }

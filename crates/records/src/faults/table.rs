@@ -480,7 +480,7 @@ pub const SCENARIO: Facts = Facts {
 pub const SEQUENCE: Facts = Facts {
     name: "sequence",
     about: "generate and play short sequences of partitions, crashes, writes and actions on an otherwise idle cluster",
-    style: (Family::Cut, Hatch::Dots),
+    style: (Family::Down, Hatch::Boxes),
     power: Power::AsKill,
     needs: Capability::Links,
     least_nodes: (3, "fewer than three nodes have only one majority"),

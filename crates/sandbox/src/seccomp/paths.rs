@@ -27,7 +27,9 @@ pub enum Access {
 
 /// Gets each access with its absolute path, before the kernel carries out the call.
 #[derive(Clone)]
-pub struct PathWatch(pub Arc<dyn Fn(&Path, Access) + Send + Sync>);
+pub struct PathWatch(pub Arc<OnAccess>);
+
+type OnAccess = dyn Fn(&Path, Access) + Send + Sync;
 
 /// The calls whose first two arguments are a directory and a path in it.
 const RELATIVE: [libc::c_long; 6] = [

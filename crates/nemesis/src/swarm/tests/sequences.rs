@@ -73,7 +73,7 @@ fn half_of_the_time_under_load_tests_crash_states() {
 }
 
 #[test]
-fn a_swarm_whose_only_workload_has_no_keys_plays_no_sequences() {
+fn a_swarm_whose_only_workload_allows_no_other_writes_plays_no_sequences() {
     let plays = |workload: &str| {
         let swarm = Swarm {
             workloads: vec![workload.into()],
@@ -84,5 +84,5 @@ fn a_swarm_whose_only_workload_has_no_keys_plays_no_sequences() {
         swarm.fitted_to(&base).plays_sequences()
     };
 
-    assert!(plays("register") && !plays(workloads::bank::NAME));
+    assert!(plays("register") && !plays("transactions"));
 }
