@@ -41,6 +41,7 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         format!(r"(?i)(?:authorization|x-auth){QUOTE}? *[=:] *{QUOTE}?(?:[\w-]+ +)?({QUOTED})"),
         format!(r"(?i)\bcookie: *({QUOTED})"),
         format!(r"(?i)\bbearer +({word})"),
+        format!(r"(?i)\bpragma (?:re)?key *= *{value}"),
         format!(r"(?i)\bidentified (?:with \w+ )?by +{value}"),
         format!(
             r#"(?:^|[\s"'=])(?:-[a-zA-Z]*[uU] +|-u|--(?:proxy-)?user[ =]+|--(?:basic-)?auth[ =]+){login}"#
@@ -70,7 +71,11 @@ pub fn is_credential(name: &str, value: &str) -> bool {
         )
     });
 
-    NAME.is_match(name.as_bytes())
+    // A short value of `--key` is rather the key of a row.
+    let is_long_key =
+        name.trim_start_matches('-') == "key" && name.starts_with('-') && value.len() >= 8;
+
+    (NAME.is_match(name.as_bytes()) || is_long_key)
         && !OTHER.is_match(name.as_bytes())
         && !SWITCH.is_match(value.as_bytes())
 }
@@ -105,7 +110,7 @@ fn after_names(text: &str) -> Vec<Credential> {
     let mut found = Vec::new();
     for place in NAME.find_iter(text.as_bytes()) {
         let name = String::from_utf8_lossy(place.as_bytes());
-        if !is_credential(&name, HIDDEN) {
+        if !is_credential(&name, "any long value") {
             continue;
         }
         let Some(parts) = VALUE.captures(&text.as_bytes()[place.end()..]) else {
@@ -267,6 +272,8 @@ mod tests {
             ("DBPASS=§", "oak-4711"),
             ("--api-tokens=§", "oak-4711"),
             ("--hmac-key=§", "oak-4711"),
+            ("--key=§", "oak-4711"),
+            ("PRAGMA key = '§'", "oak-4711"),
         ] {
             let line = arguments.replace('§', secret);
             let mut found = credentials_in(&Vec::from_iter(line.split('|').map(String::from)));
@@ -274,7 +281,8 @@ mod tests {
             assert_eq!(found, [secret], "{line}");
         }
 
-        let harmless = "--num-tokens=256 --auth trust --password --verbose http://db:80/a@b";
+        let harmless =
+            "--num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b";
         let arguments = Vec::from_iter(harmless.split(' ').map(String::from));
         assert_eq!(credentials_in(&arguments), [""; 0]);
     }

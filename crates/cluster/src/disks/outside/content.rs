@@ -11,8 +11,8 @@ use records::run::load;
 
 /// Most bytes of a file that are examined.
 const MOST_BYTES: u64 = 16 << 20;
-/// Most keys that are searched for. The first keys of a run are at the start of a log.
-const MOST_KEYS: usize = 200;
+/// Number of the first events whose keys are searched for. Those keys are at the start of a log.
+const MOST_EVENTS: usize = 1000;
 /// A file with fewer bytes than this that are neither text nor zero may have counters, but no encoded data.
 const LEAST_ENCODED: usize = 64;
 
@@ -37,16 +37,16 @@ impl Content {
         };
 
         let mut keys = BTreeSet::new();
-        for operation in history.operations() {
-            keys.extend(history.key(operation).map(|key| key.as_str()));
-            if keys.len() == MOST_KEYS {
-                break;
-            }
+        for event in history.events().take(MOST_EVENTS) {
+            // Each step of a transaction is a list of a verb, a key and a value.
+            let steps = event.value.as_array().into_iter().flatten();
+            keys.extend(steps.filter_map(|step| step[1].as_str()).map(String::from));
+            keys.extend(event.key.map(String::from));
         }
         Content::of_bytes(&bytes, &keys)
     }
 
-    fn of_bytes(bytes: &[u8], keys: &BTreeSet<&str>) -> Content {
+    fn of_bytes(bytes: &[u8], keys: &BTreeSet<String>) -> Content {
         let patterns = Vec::from_iter(keys.iter().map(|key| regex::escape(key)));
         let Some(any_key) = Regex::new(&patterns.join("|"))
             .ok()
@@ -69,7 +69,7 @@ impl Content {
 
 #[test]
 fn messages_and_counters_are_no_data_but_keys_and_encoded_bytes_may_be() {
-    let keys = BTreeSet::from(["k0-0", "k1-0"]);
+    let keys = BTreeSet::from(["k0-0", "k1-0"].map(String::from));
     let of = |bytes: &[u8]| Content::of_bytes(bytes, &keys);
 
     assert_eq!(of(b"[\"k1-0\", 7]\n"), Content::Keys);
