@@ -197,3 +197,40 @@ fn live_a_check_that_cannot_be_started_is_a_usage_error() {
         .output();
     assert_eq!(output.unwrap().status.code(), Some(64));
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_dump_cannot_make_its_own_losses_legal() {
+    let saves_at_exit = ": >lock; echo 1; echo 2; seq 2 >next; sync next; mv next log; sync .";
+    scripts(saves_at_exit, "cat log").harness(DUMP, 2, &["before their commits"]);
+
+    let empties_log = "grep -ax '[0-9]' log; : >log; sync log";
+    scripts(SAFE, empties_log).harness(DUMP, 2, &["a second dump does not repeat"]);
+
+    let creates_log = "for n in 1 2 3; do echo $n >>new; sync new .; echo $n; done";
+    scripts(creates_log, "sed -n '/^[0-9]$/p' new").harness(DUMP, 0, &[]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_the_entry_for_a_wrong_dump_excuses_only_its_files() {
+    let load = "for file in cache money; do echo 1 >$file; sync $file; echo $file; done";
+    let suite = scripts(load, "grep -H '' cache money; true");
+    suite.write("create", "#!/bin/sh\necho 0 >cache; echo 0 >money\n", 0o755);
+    let flags = DUMP.replace("--seed 1", "--seed 1 --crash-model process");
+    suite.harness(&flags, 1, &[r#"files = ["cache", "money"]"#]);
+
+    for (files, code) in [("'cache'", 1), ("'cache', 'money'", 0)] {
+        let entry = "format = 1\n[[known]]\nclass = 'command'\nwhat_pattern = 'wrong data'\nreason = 'accepted'";
+        suite.write(
+            "known.toml",
+            &format!("{entry}\nfiles = [{files}]\n"),
+            0o644,
+        );
+        suite.harness(
+            &flags.replace("--seed 1", "--seed 1 --known known.toml"),
+            code,
+            &[],
+        );
+    }
+}

@@ -12,7 +12,7 @@ use std::io;
 
 use sandbox_types::disk::crash::{HOME, TEMPORARY};
 
-use crate::event::{Change, FileId, Name, Position};
+use crate::event::{Body, Change, DiskEvent, FileId, Name, Position};
 use crate::model::image::{Image, file_named};
 use crate::recorder::Recording;
 use crate::state::{Crashed, State};
@@ -88,7 +88,7 @@ impl Timeline {
         })
     }
 
-    /// Returns `$HOME` and `$TMPDIR`, unless the program has left a file there.
+    /// Returns `$HOME` and `$TMPDIR`, unless the program has left a file there or has synced that directory.
     fn directories_without_data(&self) -> Vec<FileId> {
         let first = &self.store().first;
         let image = self.last_image();
@@ -104,7 +104,11 @@ impl Timeline {
             };
 
             let mut changed = image.changed_files(first).filter(|file| *file != directory);
-            if !changed.any(|file| image.is_within(file, &[directory], first)) {
+            let has_files = changed.any(|file| image.is_within(file, &[directory], first));
+            let is_synced = self.events().any(|(_, event)| {
+                matches!(&event.body, Body::Disk { event: DiskEvent::Sync { file, .. }, .. } if *file == Some(directory))
+            });
+            if !has_files && !is_synced {
                 directories.push(directory);
             }
         }

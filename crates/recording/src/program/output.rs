@@ -151,7 +151,14 @@ fn printing(pieces: &[Piece], all_disk_calls: usize) -> Printing {
     let full = calls.iter().filter(|call| call.fills_buffer());
     let lines_of_full_buffers: usize = full.map(|call| call.lines).sum();
 
-    if comes_at_exit && first.lines > 1 || 3 * lines_of_full_buffers > lines {
+    // A prompt greeting may come before the buffer.
+    let last = &calls[calls.len() - 1];
+    let has_most_at_exit = last.disk_calls == all_disk_calls && 3 * last.lines > 2 * lines;
+
+    if comes_at_exit && first.lines > 1
+        || has_most_at_exit && last.lines > 1
+        || 3 * lines_of_full_buffers > lines
+    {
         Printing::Buffered
     } else {
         Printing::Prompt

@@ -11,7 +11,7 @@ use records::result::failure::Occasion;
 use records::result::failure::keys::with_cause;
 use records::result::failure::wording::Host;
 use records::run::copies::FlawKind;
-use records::run::crash_states::{Crash, CrashState};
+use records::run::crash_states::{Crash, CrashState, Moment};
 use records::run::observation::Harm;
 
 impl Failure {
@@ -94,6 +94,7 @@ pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Failure]) {
     }
 
     let is_loss = failure.symptom.class == Class::LostWrite;
+    let is_wrong_dump = is_wrong_dump(&failure.symptom);
     let circumstances = &mut failure.circumstances;
     let of_run = Occasion {
         faults: circumstances.faults.clone(),
@@ -112,6 +113,12 @@ pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Failure]) {
             occasion.damaged_files.clear();
         }
         add_crash(state, &mut occasion.faults, &mut occasion.damaged_files);
+        if let Some(files) = interrupted_files(state).filter(|_| is_wrong_dump) {
+            occasion.damaged_files.push(files.clone());
+            if !circumstances.damaged_files.contains(&files) {
+                circumstances.damaged_files.push(files);
+            }
+        }
         circumstances.occasions.insert(occasion);
 
         // The old data was durable, so no file that the crash has damaged explains its loss.
@@ -130,6 +137,19 @@ pub(super) fn add_crashes(failure: &mut RunFailure, own: &[&Failure]) {
         circumstances
             .crash_state
             .get_or_insert_with(|| state.clone());
+    }
+}
+
+/// Returns true for a wrong output of `--dump`. All have one key, so only their files distinguish two bugs.
+pub(crate) fn is_wrong_dump(symptom: &Symptom) -> bool {
+    symptom.key.contains(records::run::calls::WRONG_DATA)
+}
+
+/// Returns the kind of file on which a program worked when it was killed. `None` for a power loss.
+pub fn interrupted_files(state: &CrashState) -> Option<String> {
+    match &state.moment {
+        Moment::Step { path, .. } if state.crash == Crash::Kill => Some(pattern(path.as_ref())),
+        Moment::Step { .. } | Moment::Reply { .. } => None,
     }
 }
 

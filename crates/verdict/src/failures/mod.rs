@@ -52,6 +52,8 @@ use records::run::observation::Observation;
 use records::run::run_end::RunEnd;
 
 pub(crate) use crash_state::fault_of;
+pub use crash_state::interrupted_files;
+pub(crate) use crash_state::is_wrong_dump;
 pub(crate) use dating::date;
 pub use entry::Entry;
 pub(crate) use events::join;

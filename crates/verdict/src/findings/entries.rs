@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::failures::{Entry, Offer, RunFailure, symptom_in_driver};
+use crate::failures::{Entry, Needs, Offer, RunFailure, symptom_in_driver};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 use crate::findings::presumed;
@@ -155,6 +155,16 @@ impl<'a> Summary<'a> {
         }
 
         presumed::add_power_loss(finding, &mut needs);
+        if needs.files.is_empty() && crate::failures::is_wrong_dump(&failure.symptom) {
+            let damaged = runs().flat_map(|run| &run.damaged_files);
+            let with_files = Needs {
+                files: damaged.cloned().collect(),
+                ..needs.clone()
+            };
+            if runs().all(|run| with_files.are_met_by(run)) {
+                needs = with_files;
+            }
+        }
 
         let offer = Offer {
             failure: &failure,

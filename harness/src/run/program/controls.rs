@@ -115,7 +115,7 @@ impl Examination<'_> {
         cancel: Cancel<'_>,
     ) -> io::Result<Option<Gap>> {
         let Some(gap) = self.late_lines.clone() else {
-            return Ok(None);
+            return self.lines_follow_commits(worker, cancel);
         };
         let Some(dumps) = self.dumps else {
             return Ok(self.course.paths.reads_output.then_some(gap));
@@ -133,6 +133,23 @@ impl Examination<'_> {
         let last_line = end - usize::from(matches!(gap, Gap::BufferedOutput));
         dumps.accept_any_before(last_line);
         Ok(Some(gap))
+    }
+
+    /// The legal dumps are those at the lines, so a program that acknowledges before it commits would make its losses legal.
+    fn lines_follow_commits(
+        &self,
+        worker: &mut Worker<'_>,
+        cancel: Cancel<'_>,
+    ) -> io::Result<Option<Gap>> {
+        // A single line may be a greeting.
+        let Some(dumps) = self.dumps.filter(|dumps| dumps.acknowledgements.end() > 2) else {
+            return Ok(None);
+        };
+        let end = dumps.acknowledgements.end();
+
+        let mut digest = |number| io::Result::Ok(worker.dump_at(dumps, number, cancel)?.digest());
+        let are_early = digest(end - 1)? != digest(end)? && digest(0)? == digest(1)?;
+        Ok(are_early.then_some(Gap::LinesBeforeCommits))
     }
 
     fn job_at_end(&self, crashed: Crashed) -> Job {

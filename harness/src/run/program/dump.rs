@@ -1,8 +1,8 @@
 //! The legal outputs of `--dump`, and the difference between two outputs.
 
 use std::collections::HashMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::{Mutex, OnceLock};
 
 use recording::{Acknowledgements, Timeline};
 
@@ -21,6 +21,8 @@ pub(super) struct Dumps {
     pub(super) acknowledgements: Acknowledgements,
     /// The digest at each acknowledgement. `None` if the dump has failed there.
     learned: Mutex<HashMap<usize, Option<u64>>>,
+    /// The digest of the dump at the start, if that dump fails because the data does not exist yet.
+    pub(super) failure_at_start: OnceLock<u64>,
     /// Before this acknowledgement, any dump that succeeds is legal, because the program may have made commits without a line.
     exact_from: AtomicUsize,
 }
@@ -30,6 +32,7 @@ impl Dumps {
         Dumps {
             acknowledgements: timeline.acknowledgements(),
             learned: Mutex::default(),
+            failure_at_start: OnceLock::new(),
             exact_from: AtomicUsize::new(0),
         }
     }

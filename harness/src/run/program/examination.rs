@@ -109,7 +109,11 @@ impl Examination<'_> {
         let cancel = &|| test.is_interrupted() || clock.is_over();
         let has_second_crashes = match self.check_passes(&mut first_worker, cancel)? {
             Allowed::Nothing(gap) => return Ok(Err(gap)),
-            Allowed::FirstCrashes => false,
+            Allowed::FirstCrashes => {
+                // A check may write test data, but a dump only opens and reads.
+                gaps.extend(self.dumps.map(|_| Gap::DumpChangesData));
+                false
+            }
             Allowed::SecondCrashes => true,
         };
         gaps.extend(self.acknowledgements_count(&mut first_worker, cancel)?);

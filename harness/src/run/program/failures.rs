@@ -19,7 +19,7 @@ use records::run::calls;
 use records::run::copies::{CopyResult, Cut, Outcome};
 use records::run::crash_states::{Crash, CrashState, StartedState};
 use stdx::sync::lock;
-use verdict::failures::Symptom;
+use verdict::failures::{Symptom, interrupted_files};
 
 /// Most states that are saved of kills, and of power losses. Further failures are only counted.
 const MOST_SAVED: usize = 16;
@@ -38,6 +38,9 @@ const SEARCH_TIME: Duration = Duration::from_secs(30);
 
 /// Time of all searches from which a signature that has a saved state gets no further search.
 const FURTHER_SEARCHES_WITHIN: Duration = Duration::from_secs(10);
+
+/// Ends the difference after a kill, because a correct program may only have printed too few lines.
+const SEVERAL_COMMITS: &str = "(if the program rightly makes several commits between two lines, print a line after each, or use --check)";
 
 /// All that makes a failed state worth a report of its own, unless it has another cause.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -109,8 +112,8 @@ impl<'a, 'w> Failures<'a, 'w> {
         let searched = self.searches.get(signature).map_or(&[][..], Vec::as_slice);
 
         // Two bugs often have one symptom, but rarely damage the same files.
-        let may_have_other_cause = !searched.contains(&damaged_files(&suspect.state))
-            && self.search_time < FURTHER_SEARCHES_WITHIN;
+        let may_have_other_cause =
+            !searched.contains(&suspect.files()) && self.search_time < FURTHER_SEARCHES_WITHIN;
         let is_new = self.causes.iter().all(|(saved, _)| saved != signature);
         let has_room = searched.len() < MOST_SEARCHES && self.has_room_for(signature);
 
@@ -137,7 +140,7 @@ impl<'a, 'w> Failures<'a, 'w> {
         }
 
         let searched = self.searches.entry(suspect.signature.clone()).or_default();
-        searched.push(damaged_files(&suspect.state));
+        searched.push(suspect.files());
         if searched.len() == 1 {
             let progress = self.examination.test.testbed.progress;
             progress.say(&format!(
@@ -318,7 +321,9 @@ impl<'a, 'w> Failures<'a, 'w> {
     ) -> io::Result<()> {
         let is_found = cause.as_ref().is_some_and(|it| *it != CrashCause::NotFound);
         let files = cause.as_ref().map(CrashCause::files).unwrap_or_default();
-        let files = pattern(files.as_ref());
+        let files = suspect
+            .interrupted_files()
+            .unwrap_or_else(|| pattern(files.as_ref()));
 
         let mut alike = self
             .causes
@@ -384,6 +389,9 @@ impl<'a, 'w> Failures<'a, 'w> {
                     name == calls::LEGAL_DUMPS[0] && suspect.complaint.is_wrong_data();
                 if let Some(recorded) = suspect.state.recorded.as_mut().filter(|_| is_compared) {
                     recorded.difference = dump::difference(&legal, &suspect.complaint.dump);
+                    if suspect.signature.crash == Crash::Kill {
+                        recorded.difference.push(SEVERAL_COMMITS.into());
+                    }
                 }
             }
             Ok(())
@@ -398,8 +406,16 @@ impl<'a, 'w> Failures<'a, 'w> {
     }
 }
 
-/// Returns the kinds of the files that have lost data or a name.
-fn damaged_files(state: &CrashState) -> BTreeSet<String> {
-    let damaged = state.lost.values().flat_map(|lost| &lost.damaged);
-    damaged.map(|path| pattern(path.as_ref())).collect()
+impl Suspect {
+    /// Returns the kinds of the files that may be to blame.
+    fn files(&self) -> BTreeSet<String> {
+        let damaged = self.state.lost.values().flat_map(|lost| &lost.damaged);
+        let damaged = damaged.map(|path| pattern(path.as_ref()));
+        damaged.chain(self.interrupted_files()).collect()
+    }
+
+    /// All wrong dumps have one symptom, and a kill damages no file. So the file of the last call distinguishes two bugs.
+    fn interrupted_files(&self) -> Option<String> {
+        interrupted_files(&self.state).filter(|_| self.complaint.is_wrong_data())
+    }
 }

@@ -33,6 +33,10 @@ pub(super) enum Gap {
     DumpShowsNothing,
     /// The program has written this file outside the recorded disk, and the check reads it.
     FileOutside(PathBuf),
+    /// A second dump fails or differs, although no crash came between the two.
+    DumpChangesData,
+    /// The dump changes only after the first line, and still after the last line.
+    LinesBeforeCommits,
     BufferedOutput,
     OnlyErrorOutput,
     NoOutput,
@@ -95,7 +99,15 @@ impl fmt::Display for Gap {
             ),
             Gap::DumpShowsNothing => f.write_str(
                 "the dump stays the same if the program's files are lost, empty or full of garbage, so it cannot fail: \
-                 give --dump a command that prints the program's data",
+                 give --dump a command that prints the program's data from a relative path, and see nodes/commands.log for its errors",
+            ),
+            Gap::DumpChangesData => f.write_str(
+                "a second dump does not repeat the first one, so the program's recovery loses data or the dump changes the data: \
+                 run the dump twice by hand to see the difference",
+            ),
+            Gap::LinesBeforeCommits => f.write_str(
+                "the data changed after the program's last line but not before its first line, so the lines seem to come before \
+                 their commits: print each line after its commit, or print nothing",
             ),
             Gap::FileOutside(path) => write!(
                 f,

@@ -118,7 +118,11 @@ impl Watch {
             let since_epoch = Duration::new(file.ctime().max(0) as u64, file.ctime_nsec() as u32);
             file.is_file().then(|| SystemTime::UNIX_EPOCH + since_epoch)
         };
-        time.is_some_and(|time| self.program.contains(&time))
+
+        // A recovery that renames the file has changed its ctime already.
+        let modified = file.modified().ok().filter(|_| file.is_file());
+        let mut times = time.into_iter().chain(modified);
+        times.any(|time| self.program.contains(&time))
     }
 }
 

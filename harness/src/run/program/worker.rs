@@ -176,9 +176,16 @@ impl<'a> Worker<'a> {
         }
 
         let digest = answer.digest();
+        let is_empty = answer.dump.is_empty() && answer.problem().is_none();
         for number in dumps.legal_after(acknowledged) {
             match self.legal(dumps, number, cancel)? {
                 Legal::Digest(legal) if legal == digest => return Ok(Some(true)),
+                // A new file without data says the same as a missing file.
+                Legal::Digest(legal)
+                    if is_empty && dumps.failure_at_start.get() == Some(&legal) =>
+                {
+                    return Ok(Some(true));
+                }
                 Legal::Digest(_) | Legal::Failed => {}
                 Legal::Cancelled => return Ok(None),
             }
@@ -205,6 +212,9 @@ impl<'a> Worker<'a> {
                 Legal::Cancelled => return Ok(Legal::Cancelled),
             },
         };
+        if number == 0 && answer.problem().is_some() && answer.dump.is_empty() {
+            dumps.failure_at_start.get_or_init(|| digest);
+        }
         dumps.learn(number, is_legal.then_some(digest));
         Ok(if is_legal {
             Legal::Digest(digest)
