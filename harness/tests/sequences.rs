@@ -24,7 +24,7 @@ fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
     run(directory.path(), &flags("right.toml")).expect(0, &["played: 1 sequence"]);
 
     run(directory.path(), &flags("local.toml")).expect(1, &["2. Cut off A."]);
-    assert!(read(directory.path(), "results/latest/report.html").contains("Cut off A."));
+    assert!(read(directory.path(), "report.html").contains("Cut off A."));
 }
 
 #[test]

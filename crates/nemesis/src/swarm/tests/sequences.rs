@@ -81,6 +81,7 @@ fn a_swarm_whose_only_workload_allows_no_other_writes_plays_no_sequences() {
         };
         let mut base = fixture::usual_plan();
         base.stimulus.workload = workload.into();
+        base.target.verbs = ["read", "write", "cas"].map(String::from).into();
         swarm.fitted_to(&base).plays_sequences()
     };
 
