@@ -44,7 +44,7 @@ const PIECE_BYTES: usize = 16 << 10;
 /// Most reads after the end of a command. They empty the largest pipe, and a process that it has left may write for ever.
 const MOST_LAST_READS: usize = 128;
 
-/// What the commands of a launcher find instead of the sandbox's own.
+/// The directories and the disk that the commands of a launcher see in place of the sandbox's own.
 #[derive(Default)]
 pub struct View {
     /// Pairs of a directory and the path at which the commands see it.

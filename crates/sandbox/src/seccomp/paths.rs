@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::{Call, Interceptor, Job, Pattern};
 use crate::processor::code;
 
-/// What a program is about to do with a path.
+/// The way in which a program is about to use a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
     /// It asks whether the file exists, or for its attributes.

@@ -1,4 +1,4 @@
-//! What one call of the check has printed and how it has ended, and the record of a call that has not passed.
+//! The output and the end of one call of the check, and the record of a call that has not passed.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::time::Duration;

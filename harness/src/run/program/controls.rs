@@ -16,7 +16,7 @@ use records::plan::Judging;
 const PATIENCE: u32 = 10;
 const MORE_PATIENCE: Duration = Duration::from_secs(2);
 
-/// What the controls allow.
+/// The crashes that may be tested after the controls.
 pub(super) enum Allowed {
     /// No state is tested, for this reason.
     Nothing(Gap),

@@ -39,7 +39,7 @@ const CANNOT_START: [i32; 2] = [126, 127];
 /// Number of the last lines of a failed setup that its message quotes.
 const QUOTED_LINES: usize = 5;
 
-/// What the first run has shown.
+/// The results of the first run.
 pub(in crate::run) struct Course {
     /// `None` if the program has failed or was interrupted.
     pub(super) recording: Option<Recording>,

@@ -345,7 +345,7 @@ impl Copies<'_> {
 
         let mut ending: RunEnd = load::ending(directory)?.unwrap_or_default();
         ending.replays_state = true;
-        // What the earlier test has left untested does not concern this one state.
+        // The gaps of the earlier test do not concern this one state.
         let of_states = Subject::Check(catalogue::CRASH_STATES.name.into());
         ending
             .obligations
