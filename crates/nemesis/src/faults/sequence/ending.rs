@@ -17,6 +17,8 @@ use crate::faults::prelude::*;
 
 /// Time for which a node may refuse reads if the system file does not say that every node serves, in failovers.
 const FOR_OPTIONAL_READS: f64 = 2.0;
+/// Most rounds in which the members are restored, and the nodes then agree.
+const RESTORES: u32 = 4;
 
 impl Player<'_> {
     /// Heals all faults of a sequence that has lasted this long, and reads all its writes at every node.
@@ -66,18 +68,25 @@ impl Player<'_> {
         let limit = cluster.profile().recovers_within + extra;
 
         let agree = async {
-            let mut all_vote = true;
-            if cluster.members().has_unconfirmed_change() {
-                all_vote = membership::restore(cluster, limit).await.is_ok();
+            if !self.changes_members && !cluster.members().has_unconfirmed_change() {
+                return recovery::wait(cluster, limit).await.map(drop);
             }
 
-            // After a failed restore, the cluster has had its time. The wait then only names what is missing.
-            let left = if all_vote { limit } else { limit / 5 };
-            let agreed = recovery::wait(cluster, left).await;
-            if agreed.is_ok() && all_vote && cluster.reports() == Reports::Log {
-                cluster.members().confirm_all_vote();
+            // A deposed leader still lists the old members, so only a list after an agreement shows that all nodes vote.
+            for round in 0..RESTORES {
+                let Ok(changes) = membership::restore(cluster, limit).await else {
+                    // The cluster has had its time. This wait only names what is missing.
+                    return recovery::wait(cluster, limit / 5).await.map(drop);
+                };
+                if round > 0 && changes == 0 {
+                    if cluster.reports() == Reports::Log {
+                        cluster.members().confirm_all_vote();
+                    }
+                    break;
+                }
+                recovery::wait(cluster, limit).await?;
             }
-            agreed
+            Ok(())
         };
 
         tokio::select! {

@@ -57,6 +57,8 @@ pub(super) struct Player<'a> {
     pub(super) watch: Option<MessageWatch>,
     /// Time at which a whole cluster lost all messages of its leader, until the next fault.
     pub(super) lost_leader: Option<Instant>,
+    /// True once the steps have begun, if one of them can take the vote of a node.
+    pub(super) changes_members: bool,
 }
 
 /// Plays a sequence, heals its faults, and waits until the cluster serves.
@@ -80,6 +82,7 @@ pub(super) async fn play<'a>(
         open_actions: Vec::new(),
         watch: None,
         lost_leader: None,
+        changes_members: false,
     };
     tokio::select! {
         result = player.play(&sequence.steps) => result,
@@ -94,6 +97,7 @@ impl<'a> Player<'a> {
             self.note_gap("the cluster was not ready for the sequence".into());
             return Ok(());
         }
+        self.changes_members = steps.iter().any(super::changes_members);
         self.stage.cast(self.stage.leader_now());
         self.cast = Cast::new(self.stage.cluster, self.stage.nodes.clone());
 
