@@ -59,7 +59,7 @@ fn a_command_that_cannot_start_replaces_the_last_result() {
         "--system ends.toml --nodes 1 --nemesis none --repeat 2",
     ] {
         let junit = out.path().join("junit.xml");
-        fs::write(&junit, "<testsuites/>").expect("a file");
+        fs::write(&junit, r#"<testsuites name="ordeal"/>"#).expect("a file");
         let mut command = ordeal();
         command.args(flags.split(' ')).current_dir(out.path());
         command.args(["--github", "--junit=junit.xml"]);

@@ -45,8 +45,21 @@ pub fn is_empty(key: &str, number: i64) -> bool {
 }
 
 fn number_if_empty(key: &str) -> Option<i64> {
-    let number: i64 = key.strip_prefix("lasting-")?.parse().ok()?;
-    (number % 8 == 0).then_some(number)
+    lasting_number(key).filter(|number| number % 8 == 0)
+}
+
+fn lasting_number(key: &str) -> Option<i64> {
+    key.strip_prefix("lasting-")?.parse().ok()
+}
+
+/// Returns the size of a lasting write that tests how a library stores large values. Every eighth write spans a whole page, and
+/// every fourth of those is too long for a length of 16 bits.
+pub fn large_size(key: &str) -> Option<usize> {
+    match lasting_number(key)? {
+        number if number % 32 == 11 => Some(70_000),
+        number if number % 8 == 3 => Some(9000),
+        _ => None,
+    }
 }
 
 fn padded(number: i64, size: usize) -> String {

@@ -128,7 +128,7 @@ pub fn question_on_transactions(first: &FirstValue, line: Option<usize>) -> Stri
 }
 
 fn ask(place: &str, value: &str) -> String {
-    let quoted = shlex::try_quote(value).unwrap_or_default();
+    let quoted = shell_words::quote(value);
     format!(
         "Unknown: {place} read {value} before anybody wrote it. If that was there from the start, the history is valid: add --initial {quoted}. If not, it is invalid: add --initial null."
     )

@@ -1,9 +1,10 @@
 //! The command that started the harness, so that users can paste the commands that it prints.
 
 use std::ffi::OsStr;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::Path;
 use std::sync::OnceLock;
+
+use os_display::Quotable as _;
 
 static NAME: OnceLock<String> = OnceLock::new();
 
@@ -43,51 +44,25 @@ fn started_by_cargo() -> bool {
     !theirs.split(|byte| *byte == 0).any(marked)
 }
 
-/// Quotes a word for a shell, if it needs quotes.
+/// Quotes a word of a printed command, if it needs quotes. Control characters are escaped, so the command stays on one line.
 pub fn quoted(word: &OsStr) -> String {
-    plain(word).map_or_else(|| in_quotes(word), String::from)
+    word.maybe_quote().to_string()
 }
 
 /// Quotes a word for a script that any `sh` can run. Debian's does not know the `$'…'` that keeps a printed command on one line.
 pub fn quoted_for_sh(word: &OsStr) -> String {
-    plain(word).map_or_else(|| in_single_quotes(&word.to_string_lossy()), String::from)
+    shell_words::quote(&word.to_string_lossy()).into()
 }
 
-/// Quotes a path for a shell, even if it needs no quotes.
+/// Quotes a path of a printed command, even if it needs no quotes.
 pub fn quoted_path(path: &Path) -> String {
-    in_quotes(path.as_os_str())
-}
-
-/// Returns a word that needs no quotes.
-fn plain(word: &OsStr) -> Option<&str> {
-    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./=:,+@%".contains(&byte);
-
-    word.to_str()
-        .filter(|text| !text.is_empty() && text.bytes().all(is_plain))
-}
-
-fn in_single_quotes(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
-
-fn in_quotes(word: &OsStr) -> String {
-    match word.to_str() {
-        Some(text) if safe_text::one_line(text) == text => in_single_quotes(text),
-        // Plain single quotes would print control characters, such as a line feed, as they are.
-        _ => {
-            let letters = word.as_bytes().iter().map(|byte| match byte {
-                b'\'' | b'\\' => format!("\\{}", char::from(*byte)),
-                b' '..=b'~' => char::from(*byte).into(),
-                byte => format!("\\x{byte:02x}"),
-            });
-            format!("$'{}'", letters.collect::<String>())
-        }
-    }
+    path.quote().to_string()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::ffi::OsStrExt as _;
     use std::process::Command;
 
     #[test]
@@ -102,7 +77,7 @@ mod tests {
             "n\u{202e}é".as_bytes(),
         ];
         for word in odd.map(OsStr::from_bytes) {
-            for text in [quoted(word), in_quotes(word)] {
+            for text in [quoted(word), quoted_path(word.as_ref())] {
                 assert!(!text.contains(['\n', '\x1b', '\u{202e}']), "{text:?}");
                 let script = format!("printf %s {text}");
                 let Ok(read) = Command::new("bash").args(["-c", &script]).output() else {

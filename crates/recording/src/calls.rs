@@ -2,20 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::ops::Range;
 use std::path::PathBuf;
 
+use disk_model::{PAGE, Step, common, pages_of};
 use sandbox_types::disk::crash::{CallKind, CrashCall, Fate};
 use sandbox_types::disk::lost::text;
-use sandbox_types::disk::{Change as LostKind, LossFacts, Lost, LostChange, pattern};
+use sandbox_types::disk::{Change as LostKind, Lost, LostChange, pattern};
 
 use crate::event::{
     Answer, Body, Change, DiskEvent, FileId, Mark, Position, SyncCall, SyncOutcome,
 };
-use crate::model::EXT4_COMMITS_NS;
-use crate::model::unsynced::{Damage, Effect, PAGE};
-use crate::model::{DiskState, Model};
-use crate::state::{Crashed, DiskDamage, Loss};
+use crate::model::{Damage, Model, Volatile};
+use crate::state::{Crashed, Loss};
 use crate::timeline::Timeline;
 
 /// Number of the last calls that a list has.
@@ -155,10 +153,10 @@ impl Description<'_> {
 
         let mut newest = None;
         for (disk, damage) in before.disks.iter().zip(damage) {
-            for (file, unsynced) in disk.files.iter().filter(|(file, _)| files.contains(file)) {
+            for (file, unsynced) in disk.files().iter().filter(|(file, _)| files.contains(file)) {
                 let lost_writes = damage.files.get(file).map(|damage| &damage.writes);
-                let mut kept = unsynced.changes.iter().rev().filter(|change| {
-                    matches!(change.effect, Effect::Write { .. })
+                let mut kept = unsynced.changes().iter().rev().filter(|change| {
+                    change.written().is_some()
                         && lost_writes.is_none_or(|lost| !lost.contains_key(&change.position))
                 });
                 newest = newest.max(kept.next().map(|change| change.position));
@@ -343,6 +341,13 @@ impl Description<'_> {
         call.to = to.map(|name| text(&model.image.path_of(name, first)));
         if let Some(disk) = self.disk_at(position) {
             call.fate = fate_of(&self.crashed.damage[disk], position, change);
+
+            // A sync has made the new name of this move durable, and the crash has only brought the old name back.
+            let entry = self.crashed.before.disks[disk].journal().at(position);
+            let is_half = entry.is_some_and(|entry| matches!(entry.step, Step::Removed(..)));
+            if kind == CallKind::Rename && is_half && call.fate == Fate::Lost {
+                call.fate = Fate::PartlyLost;
+            }
         }
         Some(())
     }
@@ -355,59 +360,10 @@ impl Description<'_> {
             .collect()
     }
 
-    /// Returns true if ext4 may have written a file without a sync, because the file has replaced another content.
-    fn may_have_been_flushed(&self, file: FileId, lost: &Damage) -> bool {
-        let Some(first) = lost.writes.keys().next() else {
-            return true;
-        };
-        let mut later = (*first..self.crashed.state.position)
-            .filter_map(|position| self.timeline.change_at(position));
-        later.any(|change| {
-            matches!(change, Change::Renamed { .. } | Change::Resized { .. })
-                && change.file() == Some(file)
-        })
-    }
-
-    fn has_lost_only_overwrites(&self, file: FileId, lost: &Damage) -> bool {
-        lost.grown.is_empty() && lost.lengths.is_empty() && !self.may_have_been_flushed(file, lost)
-    }
-
-    fn facts_of(&self, file: FileId, lost: &Damage) -> LossFacts {
-        // ext4 is named only where no rule of it is in doubt: for appends that are cut off, and for overwrites.
-        let is_cut_off = lost.length_after < lost.length_before
-            && lost.writes.len() <= lost.lengths.len()
-            && (lost.length_after > 0 || !self.may_have_been_flushed(file, lost));
-        let mut facts = LossFacts {
-            in_journaled: true,
-            in_ext4: is_cut_off || self.has_lost_only_overwrites(file, lost),
-            ..LossFacts::default()
-        };
-
-        for (position, ranges) in &lost.writes {
-            let has_last_byte = |bytes: &Range<u64>| {
-                bytes.start < lost.length_after && lost.length_after <= bytes.end
-            };
-            facts.ends_in_zeros |=
-                lost.grown.contains(position) && ranges.iter().any(has_last_byte);
-        }
-        let chosen = self.crashed.state.chosen_losses().iter();
-        for loss in chosen.filter(|loss| lost.writes.contains_key(&loss.position())) {
-            facts.tears_page |= is_torn_within_block(self.timeline, loss);
-            facts.has_old_blocks |= matches!(
-                loss,
-                Loss::Bytes {
-                    leaves_old_blocks: true,
-                    ..
-                }
-            );
-        }
-        facts
-    }
-
-    fn lost_on(&self, damage: &DiskDamage, disk: &DiskState) -> Lost {
+    fn lost_on(&self, damage: &Damage, disk: &Volatile) -> Lost {
         let Crashed { before, after, .. } = self.crashed;
         let first = &before.store.first;
-        let own = before.store.model;
+        let own = disk.model();
         let mut changes = Vec::new();
 
         for (file, lost) in &damage.files {
@@ -416,9 +372,7 @@ impl Description<'_> {
                 continue;
             }
             let ranges = lost.writes.values().flatten();
-            let pages: BTreeSet<u64> = ranges
-                .flat_map(|bytes| bytes.start / PAGE..bytes.end.div_ceil(PAGE))
-                .collect();
+            let pages: BTreeSet<u64> = ranges.flat_map(pages_of).collect();
 
             let data = LostKind::Data {
                 pages: pages.len() as u64,
@@ -427,11 +381,11 @@ impl Description<'_> {
                 after_failed_sync: lost.has_failed_sync,
             };
             let path = text(&after.image.path(*file, first));
-            let change = LostChange::new(path, data, self.facts_of(*file, lost), own);
+            let change = LostChange::new(path, data, lost.facts, own);
             changes.push((change, text(&before.image.path(*file, first))));
         }
 
-        for position in damage.entries.iter().take(MOST_LOOKED_AT) {
+        for (position, facts) in damage.entries.iter().take(MOST_LOOKED_AT) {
             let Some(call) = self
                 .call_at(*position)
                 .filter(|call| call.call.changes_name() || call.call == CallKind::SetAttributes)
@@ -442,6 +396,7 @@ impl Description<'_> {
             let lost = match call.call {
                 CallKind::Create | CallKind::Link => LostKind::Creation,
                 CallKind::Delete => LostKind::Removal,
+                CallKind::Rename if call.fate == Fate::PartlyLost => LostKind::Removal,
                 CallKind::SetAttributes => LostKind::Attributes,
                 CallKind::Exchange => LostKind::Exchange {
                     with: last_name.clone(),
@@ -450,13 +405,7 @@ impl Description<'_> {
                     to: last_name.clone(),
                 },
             };
-            let in_journaled = own.keeps_order() && Some(*position) > disk.committed_in_order;
-            let facts = LossFacts {
-                in_journaled,
-                in_ext4: in_journaled && call.before_us * 1000 < EXT4_COMMITS_NS,
-                ..LossFacts::default()
-            };
-            let change = LostChange::new(call.subject, lost, facts, own);
+            let change = LostChange::new(call.subject, lost, *facts, own);
             changes.push((change, last_name));
         }
         Lost::new(changes)
@@ -473,9 +422,9 @@ pub(crate) fn is_torn_within_block(timeline: &Timeline, loss: &Loss) -> bool {
     }
 }
 
-pub(crate) fn fate_of(damage: &DiskDamage, position: Position, change: &Change) -> Fate {
+pub(crate) fn fate_of(damage: &Damage, position: Position, change: &Change) -> Fate {
     let Change::Written { file, bytes, .. } = change else {
-        return if damage.entries.contains(&position) {
+        return if damage.entries.contains_key(&position) {
             Fate::Lost
         } else {
             Fate::Kept
@@ -495,7 +444,7 @@ pub(crate) fn fate_of(damage: &DiskDamage, position: Position, change: &Change) 
     let within = bytes.start..bytes.end.min(end).max(bytes.start);
     let ranges = of_file.writes.get(&position).into_iter().flatten();
     let lost: u64 = ranges
-        .map(|range| crate::content::common(range, &within))
+        .map(|range| common(range, &within))
         .map(|range| range.end - range.start)
         .sum();
 

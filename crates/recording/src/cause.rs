@@ -172,8 +172,8 @@ impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
         }
 
         let model = self.timeline.model_at(state.position);
-        let mut files = model.disks.iter().flat_map(|disk| disk.files.values());
-        let has_failed_pages = files.any(|file| !file.failed.is_empty());
+        let mut files = model.disks.iter().flat_map(|disk| disk.files().values());
+        let has_failed_pages = files.any(|file| file.has_failed_writes());
         Ok((has_failed_pages || !can_kill) && self.try_losses(Vec::new()).await?)
     }
 

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use disk_model::common;
+
 /// The place that has some bytes of a file. A part of a range has the same source as the whole range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Source {
@@ -149,16 +151,4 @@ impl<'a> Cursor<'a> {
             None => (u64::MAX, None),
         }
     }
-}
-
-/// Returns the bytes that are in both ranges.
-pub(crate) fn common(one: &Range<u64>, other: &Range<u64>) -> Range<u64> {
-    let start = one.start.max(other.start);
-    start..one.end.min(other.end).max(start)
-}
-
-/// Extends a range to whole blocks of this size.
-pub(crate) fn whole_blocks(bytes: &Range<u64>, block: u64) -> Range<u64> {
-    let end = bytes.end.checked_next_multiple_of(block);
-    bytes.start - bytes.start % block..end.unwrap_or(u64::MAX)
 }

@@ -1,29 +1,23 @@
 //! The events of a recording: the calls of all disks and the operations of clients, in one order.
+//!
+//! The position of an event is the number of the events before it. The files at a position have the effects of exactly those events.
 
-use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+pub use disk_model::Position;
+
 use crate::attributes::Attributes;
 use crate::content::Source;
-
-/// Number of the events before an event. The files at a position have the effects of exactly those events.
-pub type Position = usize;
 
 /// Number of a file or directory. It is unique over all disks and all copies of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FileId(pub(crate) u32);
 
 /// Entry of a directory.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Name {
-    /// The directory.
-    pub directory: FileId,
-    /// The name within the directory.
-    pub name: Arc<OsStr>,
-}
+pub type Name = disk_model::Name<FileId>;
 
 /// Type of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -69,6 +63,8 @@ pub enum DiskEvent {
         call: SyncCall,
         /// `None` for the whole disk.
         file: Option<FileId>,
+        /// The directories above the file, the innermost first. A file without a name has none.
+        directories: Box<[FileId]>,
         /// The bytes of the file that the call covers.
         bytes: Range<u64>,
         /// Its result.
@@ -76,20 +72,14 @@ pub enum DiskEvent {
     },
     /// A program has called `sync_file_range`. That makes nothing durable, but the program may rely on it.
     RangeSynced(FileId),
-    /// The file system's journal has made the changes at these positions durable.
-    Committed(Box<[Position]>),
-    /// A journal that commits in order, as those of ext4 and XFS do, would have made the change at this position durable, and
-    /// all earlier ones. The disk's own model keeps them unsynced.
-    CommittedInOrder(Position),
+    /// A program has called `fallocate`. Earlier events have the call's effects on data and length.
+    Allocated(FileId),
+    /// A program has closed a file that it had cut to no length and then written.
+    Closed(FileId),
+    /// Ordeal has made the changes of metadata at these positions durable, although no program has asked for that.
+    Spared(Box<[Position]>),
     /// From now on, [`Mark::MapsClean`] and [`Mark::MapsDirty`] cover the memory maps of this file.
     MapWatched(FileId),
-    /// ext4 writes the present data of a file before it commits a change (`auto_da_alloc`).
-    Flushed {
-        /// The file.
-        file: FileId,
-        /// Position of that change. `None` if the flush is an entry of the journal by itself.
-        before: Option<Position>,
-    },
     /// Ordeal has made these changes, as at a real power loss. Afterwards the whole disk is durable.
     Settled(Vec<Change>),
 }
@@ -123,6 +113,8 @@ pub enum Change {
         source: Option<Source>,
         /// True if the kernel wrote back pages that a program had changed through a memory map.
         is_mapped: bool,
+        /// True if one of its pages was a hole or reserved space.
+        fills_hole: bool,
     },
     /// A new length, by `ftruncate` or `fallocate`.
     Resized { file: FileId, length: u64 },

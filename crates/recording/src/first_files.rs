@@ -9,6 +9,7 @@ use std::sync::OnceLock;
 
 use sandbox_types::disk::crash::{DATA, HOME, TEMPORARY};
 use stdx::files;
+use walkdir::WalkDir;
 
 use crate::event::{FileId, FileKind, Name};
 
@@ -44,52 +45,45 @@ impl FirstFiles {
         for (disk, root) in roots.iter().enumerate() {
             let copy = directory.join(disk.to_string());
             files::copy(root, &copy, &mut |_, _| Ok(true))?;
-            let id = first.add(root, copy, None, &mut inodes)?;
-            first.roots.push(id);
+            first.add_all(root, &copy, &mut inodes)?;
         }
         Ok((first, inodes))
     }
 
-    /// Adds a file, and all files below it.
-    fn add(
-        &mut self,
-        original: &Path,
-        copy: PathBuf,
-        name: Option<Name>,
-        inodes: &mut Inodes,
-    ) -> io::Result<FileId> {
-        let metadata = fs::symlink_metadata(original)?;
-        let next = FileId(self.files.len() as u32);
-        let id = *inodes.entry(metadata.ino()).or_insert(next);
-        if id == next {
-            self.files.push(FirstFile {
-                path: copy.clone(),
-                kind: FileKind::of(original)?,
-                length: if metadata.is_file() {
-                    metadata.len()
-                } else {
-                    0
-                },
-                names: Vec::new(),
-            });
-        }
-        if let Some(name) = name {
-            self.files[id.0 as usize].names.push(name.clone());
-            self.by_name.insert(name, id);
-        }
+    fn add_all(&mut self, root: &Path, copy: &Path, inodes: &mut Inodes) -> io::Result<()> {
+        let mut above = Vec::new();
+        for entry in WalkDir::new(root) {
+            let entry = entry?;
+            let metadata = entry.metadata()?;
 
-        if metadata.is_dir() {
-            for entry in fs::read_dir(original)? {
-                let entry = entry?;
-                let name = Name {
-                    directory: id,
-                    name: entry.file_name().into(),
-                };
-                let inner = copy.join(entry.file_name());
-                self.add(&entry.path(), inner, Some(name), inodes)?;
+            let next = self.end();
+            let id = *inodes.entry(metadata.ino()).or_insert(next);
+            if id == next {
+                let inside = entry.path().strip_prefix(root).map_err(io::Error::other)?;
+                self.files.push(FirstFile {
+                    path: copy.iter().chain(inside).collect(),
+                    kind: FileKind::of(entry.path())?,
+                    length: if metadata.is_file() {
+                        metadata.len()
+                    } else {
+                        0
+                    },
+                    names: Vec::new(),
+                });
             }
+
+            above.truncate(entry.depth());
+            if let Some(&directory) = above.last() {
+                let name = entry.file_name().into();
+                let name = Name { directory, name };
+                self.files[id.0 as usize].names.push(name.clone());
+                self.by_name.insert(name, id);
+            } else {
+                self.roots.push(id);
+            }
+            above.push(id);
         }
-        Ok(id)
+        Ok(())
     }
 
     /// Returns `None` for a file that was created during the recording.

@@ -6,7 +6,7 @@
 //!                                                  └────── find_cause ◄─────┘
 //! ```
 //!
-//! Only [`Recorder`] and [`Workspace`] write files. All other types are pure functions of a recording.
+//! The crate `disk-model` decides what a power loss can discard. Only [`Recorder`] and [`Workspace`] write files. All other types are pure functions of a recording.
 
 mod allocation;
 mod attributes;
@@ -37,7 +37,7 @@ pub use event::{
     SyncOutcome, Watched,
 };
 pub use program::{Acknowledgements, Printing};
-pub use recorder::{DiskRecorder, End, Limits, Recorder, Recording, Writer};
+pub use recorder::{DiskRecorder, End, Limits, Piece, Recorder, Recording, Writer};
 pub use state::{Crashed, State};
 pub use timeline::{Cut, Timeline};
 pub use workspace::Workspace;

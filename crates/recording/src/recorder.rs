@@ -130,7 +130,7 @@ impl Recorder {
         first: Position,
         crash_ns: Option<u64>,
     ) {
-        let elapsed_ns = self.began.elapsed().as_nanos() as u64;
+        let elapsed_ns = self.since_start_ns(Instant::now());
         let recording = Recording {
             data: Allocation::default(),
             store,
@@ -168,7 +168,12 @@ impl Recorder {
             hook();
         }
         if let Some(growing) = &mut *lock(&self.growing) {
-            self.push(&mut growing.recording, Body::Mark(mark), None);
+            self.push(
+                &mut growing.recording,
+                Body::Mark(mark),
+                None,
+                Instant::now(),
+            );
         }
     }
 
@@ -187,6 +192,7 @@ impl Recorder {
         recording: &mut Recording,
         body: Body,
         modified: Option<SystemTime>,
+        now: Instant,
     ) -> Option<Position> {
         if recording.events.len() >= self.limits.events {
             recording.end.get_or_insert(End::Limit);
@@ -195,13 +201,16 @@ impl Recorder {
             return None;
         }
 
-        let at_ns = (self.began.elapsed().as_nanos() as u64).saturating_sub(recording.pause_ns);
         recording.events.push(Event {
-            at_ns,
+            at_ns: self.since_start_ns(now).saturating_sub(recording.pause_ns),
             modified,
             body,
         });
         Some(recording.first + recording.events.len() - 1)
+    }
+
+    fn since_start_ns(&self, now: Instant) -> u64 {
+        now.duration_since(self.began).as_nanos() as u64
     }
 }
 
@@ -213,12 +222,38 @@ pub struct DiskRecorder {
 }
 
 impl DiskRecorder {
-    /// Locks the recording. No other event is appended until the writer is dropped.
-    pub fn writer(&self) -> Writer<'_> {
+    /// Locks the recording for the events of a call at this time. No other event is appended until the writer is dropped.
+    pub fn writer(&self, now: Instant) -> Writer<'_> {
         Writer {
+            now,
             recorder: &self.recorder,
             disk: self.disk,
             growing: lock(&self.recorder.growing),
+        }
+    }
+}
+
+/// The data of one request to write. The kernel may divide a call into several requests.
+#[derive(Clone, Copy, Debug)]
+pub struct Piece<'a> {
+    /// Its offset in the file.
+    pub offset: u64,
+    /// Its bytes.
+    pub data: &'a [u8],
+    /// True if the kernel writes back pages that a program has changed through a memory map.
+    pub is_mapped: bool,
+    /// True if one of its pages was a hole or reserved space.
+    pub fills_hole: bool,
+}
+
+impl Piece<'_> {
+    /// Returns a piece of a write call that fills no hole.
+    pub fn plain(offset: u64, data: &[u8]) -> Piece<'_> {
+        Piece {
+            offset,
+            data,
+            is_mapped: false,
+            fills_hole: false,
         }
     }
 }
@@ -229,6 +264,7 @@ impl DiskRecorder {
 pub struct Writer<'a> {
     recorder: &'a Recorder,
     disk: usize,
+    now: Instant,
     growing: MutexGuard<'a, Option<Growing>>,
 }
 
@@ -255,7 +291,7 @@ impl Writer<'_> {
         let disk = self.disk;
         let recording = &mut self.growing.as_mut()?.recording;
         self.recorder
-            .push(recording, Body::Disk { disk, event }, modified)
+            .push(recording, Body::Disk { disk, event }, modified, self.now)
     }
 
     /// Ends the recording early.
@@ -296,22 +332,22 @@ impl Writer<'_> {
     pub fn extend_write(
         &mut self,
         inode: u64,
-        offset: u64,
-        data: &[u8],
+        piece: &Piece<'_>,
         modified: Option<SystemTime>,
     ) -> bool {
-        self.try_to_extend(inode, offset, data, modified).is_some()
+        self.try_to_extend(inode, piece, modified).is_some()
     }
 
     fn try_to_extend(
         &mut self,
         inode: u64,
-        offset: u64,
-        data: &[u8],
+        piece: &Piece<'_>,
         modified: Option<SystemTime>,
     ) -> Option<()> {
+        let Piece { offset, data, .. } = *piece;
         let file = self.file(inode)?;
         let Recording {
+            pause_ns,
             events,
             data: stored,
             store,
@@ -336,6 +372,7 @@ impl Writer<'_> {
                     bytes,
                     source: Some(source),
                     is_mapped: false,
+                    fills_hole,
                     ..
                 }),
             ..
@@ -358,18 +395,23 @@ impl Writer<'_> {
         }
         stored.append(store, file, offset, data).ok()?;
         bytes.end += data.len() as u64;
+        *fills_hole |= piece.fills_hole;
         event.modified = modified;
+        event.at_ns = self
+            .recorder
+            .since_start_ns(self.now)
+            .saturating_sub(*pause_ns);
         Some(())
     }
 
     /// Stores the data of a write, and describes the write.
-    pub fn written(
-        &mut self,
-        inode: u64,
-        offset: u64,
-        data: &[u8],
-        is_mapped: bool,
-    ) -> Option<Change> {
+    pub fn written(&mut self, inode: u64, piece: &Piece<'_>) -> Option<Change> {
+        let Piece {
+            offset,
+            data,
+            is_mapped,
+            fills_hole,
+        } = *piece;
         let file = self.file(inode)?;
         let recording = &mut self.growing.as_mut()?.recording;
         if recording.data.bytes + data.len() as u64 > self.recorder.limits.bytes {
@@ -397,6 +439,7 @@ impl Writer<'_> {
             bytes: offset..offset + data.len() as u64,
             source: Some(source),
             is_mapped,
+            fills_hole,
         })
     }
 }

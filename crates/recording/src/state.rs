@@ -1,37 +1,10 @@
 //! A crash state, which is a position and the unsynced changes that the crash loses, and the files that it leaves.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
+pub(crate) use disk_model::Loss;
 
-use crate::event::{FileId, Position};
-use crate::model::unsynced::{Chosen, Damage};
-use crate::model::{DiskState, Model};
-
-/// One unsynced change, or a part of it, that a power loss discards.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Loss {
-    /// A change of a name or of attributes, or a change of a length by `ftruncate` or `fallocate`.
-    Entry { position: Position },
-    /// These bytes of a write.
-    Bytes {
-        position: Position,
-        bytes: Range<u64>,
-        /// True if the file has old bytes of the disk in place of appended bytes, and not zeros.
-        leaves_old_blocks: bool,
-    },
-    /// A write extends its file only to this length.
-    Growth { position: Position, length: u64 },
-}
-
-impl Loss {
-    pub(crate) fn position(&self) -> Position {
-        match self {
-            Loss::Entry { position }
-            | Loss::Bytes { position, .. }
-            | Loss::Growth { position, .. } => *position,
-        }
-    }
-}
+use crate::content::Source;
+use crate::event::Position;
+use crate::model::{Damage, Model, Volatile};
 
 /// A crash of all nodes at one position. It is a small value; a [`Workspace`](crate::Workspace) builds its files.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -63,34 +36,25 @@ pub struct Crashed {
     /// After a kill, its changes are still unsynced.
     pub(crate) after: Model,
     /// The damage to each node's disk.
-    pub(crate) damage: Vec<DiskDamage>,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DiskDamage {
-    pub(crate) entries: BTreeSet<Position>,
-    pub(crate) files: BTreeMap<FileId, Damage>,
+    pub(crate) damage: Vec<Damage>,
 }
 
 impl Crashed {
     /// Crashes the disks, which must be at the state's position.
     pub(crate) fn new(before: Model, state: State) -> Crashed {
         let mut after = before.clone();
-        let mut damage = vec![DiskDamage::default(); before.disks.len()];
+        let mut damage = vec![Damage::default(); before.disks.len()];
 
         if let Some(losses) = &state.losses {
-            let mut by_position: BTreeMap<Position, Vec<&Loss>> = BTreeMap::new();
-            for loss in losses {
-                by_position.entry(loss.position()).or_default().push(loss);
-            }
-            for (disk, damage) in damage.iter_mut().enumerate() {
-                let unsynced = std::mem::take(&mut after.disks[disk]);
-                *damage = lose_power(&mut after, &unsynced, &by_position);
+            for (disk, volatile) in before.disks.iter().enumerate() {
+                damage[disk] = volatile.damage(losses, before.now_ns);
+                undo_entries(&mut after, volatile, &damage[disk]);
+                undo_data(&mut after, volatile, &damage[disk]);
+                after.disks[disk] = Volatile::new(volatile.model());
             }
         }
 
-        // The disks of a copy know nothing of the changes so far, and a copy has no first start.
-        after.tracked_from = after.position;
+        // A copy has no first start.
         after.ready.get_or_insert(after.position);
         Crashed {
             state,
@@ -124,72 +88,61 @@ impl Crashed {
     /// Returns true if this is a kill that leaves unsynced changes, which a later power loss could discard.
     pub fn leaves_unsynced_changes(&self) -> bool {
         let ready = self.after.ready;
-        let mut files = self.after.disks.iter().flat_map(|disk| disk.files.values());
-        let mut entries = self.after.disks.iter().flat_map(|disk| &disk.journal.0);
+        let mut files = self
+            .after
+            .disks
+            .iter()
+            .flat_map(|disk| disk.files().values());
+        let mut entries = self
+            .after
+            .disks
+            .iter()
+            .flat_map(|disk| disk.journal().entries());
         files.any(|unsynced| unsynced.last_position() >= ready)
             || entries.any(|entry| Some(entry.position) >= ready)
     }
 }
 
-/// Undoes the chosen changes of one disk in `model`, and all changes that cannot survive without them.
-fn lose_power(
-    model: &mut Model,
-    unsynced: &DiskState,
-    losses: &BTreeMap<Position, Vec<&Loss>>,
-) -> DiskDamage {
-    let store = model.store.clone();
-    let chosen_entries = losses.values().flatten().filter_map(|loss| match loss {
-        Loss::Entry { position } => Some(*position),
-        Loss::Bytes { .. } | Loss::Growth { .. } => None,
-    });
-    let entries = unsynced
-        .journal
-        .lost_with(store.model, &chosen_entries.collect(), |file| {
-            let changes = unsynced.files.get(&file)?.changes.iter();
-            let mut positions = changes.map(|change| change.position);
-            positions.find(|position| losses.contains_key(position))
-        });
+fn undo_entries(model: &mut Model, volatile: &Volatile, damage: &Damage) {
+    let first = &model.store.first;
+    let mut lost = Vec::from_iter(volatile.journal().entries());
+    lost.retain(|entry| damage.entries.contains_key(&entry.position));
 
-    for entry in unsynced.journal.0.iter().rev() {
-        if entries.contains(&entry.position) {
-            for (name, before) in entry.undo.iter().rev() {
-                model.image.assign(name, *before, &store.first);
-            }
-            for (directory, modified) in entry.times_before.iter().rev() {
-                model.image.file_mut(*directory, &store.first).modified = *modified;
-            }
-            if let Some(replaced) = &entry.replaced {
-                let image = model.image.file_mut(replaced.file, &store.first);
-                image.attributes.clone_from(&replaced.attributes);
-                if image.modified == Some(replaced.modified_after) {
-                    image.modified = replaced.modified;
-                }
+    for entry in lost.into_iter().rev() {
+        for (name, before) in entry.step.earlier_names().rev() {
+            model.image.assign(name, before, first);
+        }
+        for (directory, modified) in entry.undo.directory_times.iter().rev() {
+            model.image.file_mut(*directory, first).modified = *modified;
+        }
+        if let Some(replaced) = &entry.undo.replaced {
+            let image = model.image.file_mut(entry.step.subject(), first);
+            image.attributes.clone_from(&replaced.attributes);
+            if image.modified == Some(replaced.modified_after) {
+                image.modified = replaced.modified;
             }
         }
     }
+}
 
-    let chosen = Chosen {
-        model: store.model,
-        losses,
-        lost_entries: &entries,
-    };
-    let mut files = BTreeMap::new();
-    for (file, changes) in &unsynced.files {
-        let image = model.image.file_mut(*file, &store.first);
-        let damage = changes.lose(&mut image.content, &chosen);
+fn undo_data(model: &mut Model, volatile: &Volatile, damage: &Damage) {
+    for (file, lost) in &damage.files {
+        let image = model.image.file_mut(*file, &model.store.first);
+        for (bytes, before) in &lost.restored {
+            image.content.restore(bytes, &before.extents);
+        }
+        for bytes in &lost.old_blocks {
+            image.content.write(bytes.clone(), Some(Source::OldBlock));
+        }
+        image.content.resize(lost.length_after);
 
         // A file must not have the time of a change that it has lost.
-        let newest_lost = changes.changes.iter().rev().take_while(|change| {
-            damage.writes.contains_key(&change.position)
-                || damage.lengths.contains(&change.position)
+        let newest_first = volatile.files()[file].changes().iter().rev();
+        let newest_lost = newest_first.take_while(|change| {
+            lost.writes.contains_key(&change.position) || lost.lengths.contains(&change.position)
         });
         if let Some(change) = newest_lost.last() {
-            image.modified = change.modified_before;
-        }
-
-        if !damage.writes.is_empty() || !damage.lengths.is_empty() {
-            files.insert(*file, damage);
+            image.modified = change.before.modified;
         }
     }
-    DiskDamage { entries, files }
 }

@@ -83,7 +83,7 @@ impl Program {
     fn push(&mut self, event: impl FnOnce(&mut Writer<'_>) -> Option<DiskEvent>) {
         self.before.push(self.disk.clone());
         let disk = self.recorder.of_disk(0);
-        let mut writer = disk.writer();
+        let mut writer = disk.writer(Instant::now());
         if let Some(event) = event(&mut writer) {
             writer.push(event);
         }
@@ -104,7 +104,7 @@ impl Program {
         let inode = self.disk.names[name];
         self.push(|writer| {
             writer
-                .written(inode, offset as u64, bytes, false)
+                .written(inode, &Piece::plain(offset as u64, bytes))
                 .map(DiskEvent::Change)
         });
 
@@ -137,29 +137,31 @@ impl Program {
         self.disk.names.remove(name);
     }
 
-    fn sync_inode(&mut self, inode: u64) {
+    fn sync_inode(&mut self, inode: u64, outcome: SyncOutcome) {
+        let above = Some(self.root).filter(|root| *root != inode);
         self.push(|writer| {
             Some(DiskEvent::Sync {
                 call: SyncCall::Fsync,
                 file: writer.file(inode),
+                directories: above
+                    .and_then(|root| writer.file(root))
+                    .into_iter()
+                    .collect(),
                 bytes: 0..u64::MAX,
-                outcome: SyncOutcome::Done,
+                outcome,
             })
         });
     }
 
     fn sync(&mut self, name: &str) {
         let inode = self.disk.names[name];
-        self.sync_inode(inode);
+        self.sync_inode(inode, SyncOutcome::Done);
         let data = self.disk.data.get(&inode).cloned().unwrap_or_default();
         self.disk.synced_data.insert(inode, data);
     }
 
-    /// The running disk decides which changes of names a sync commits, and records that.
     fn sync_directory(&mut self) {
-        self.sync_inode(self.root);
-        let all = (0..self.before.len()).collect();
-        self.push(|_| Some(DiskEvent::Committed(all)));
+        self.sync_inode(self.root, SyncOutcome::Done);
         self.disk.synced_names = self.disk.names.clone();
     }
 
@@ -552,18 +554,32 @@ fn a_failed_sync_of_the_directory_is_ignored_and_not_missing() {
         write_new_file(program, data);
         program.sync("new");
         program.rename("new", "db");
-        let root = program.root;
-        program.push(|writer| {
-            Some(DiskEvent::Sync {
-                call: SyncCall::Fsync,
-                file: writer.file(root),
-                bytes: 0..u64::MAX,
-                outcome: SyncOutcome::Failed,
-            })
-        });
+        program.sync_inode(program.root, SyncOutcome::Failed);
     });
     assert!(
         matches!(cause, Some(CrashCause::FailedSync { .. })),
         "{cause:?}"
     );
+}
+
+#[test]
+fn a_record_is_torn_within_its_header_among_the_first_states() {
+    const RECORD: usize = 1400;
+    let mut program = Program::start(DiskModel::Common, NO_LIMITS);
+    program.create("log");
+    program.sync_directory();
+    for number in 0..300 {
+        program.serve(|program| {
+            program.write("log", RECORD * number, &[1; RECORD]);
+            program.sync("log");
+        });
+    }
+
+    let mut recorded = program.finish();
+    let mut choice = recorded.choice();
+    let first = Vec::from_iter(std::iter::from_fn(|| choice.next(false)).take(25));
+    let mut lengths = first
+        .iter()
+        .filter_map(|state| Some(recorded.files(&state.crashed).get("log")?.len()));
+    assert!(lengths.any(|length| (1..16).contains(&(length % RECORD))));
 }

@@ -4,6 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use disk_model::Severity;
+use rand::rngs::StdRng;
+
 use crate::event::{Answer, Body, Change, DiskEvent, Event, FileId, Mark, Position};
 use crate::maps::Maps;
 use crate::model::Model;
@@ -182,7 +185,19 @@ impl Timeline {
         self.crash_model(self.model_at(state.position), state)
     }
 
-    /// Does the same with the model at the state's position.
+    /// Returns a power loss after all its events, whose losses are chosen as those of a live power loss are.
+    pub fn random_power_loss(&self, severity: Severity, rng: &mut StdRng) -> Crashed {
+        let disks = self.last.disks.iter();
+        let losses = disks.flat_map(|disk| disk.random_losses(severity, |_| false, rng));
+        let state = State {
+            position: self.last.position,
+            event: self.last.position.saturating_sub(1),
+            losses: Some(losses.collect()),
+        };
+        self.crash_model(self.last.clone(), state)
+    }
+
+    /// Returns the disks right after a crash, from the model at the state's position.
     pub(crate) fn crash_model(&self, model: Model, state: State) -> Crashed {
         let mut crashed = Crashed::new(model, state);
         if self.is_of_copy() && !self.scratch.is_empty() {

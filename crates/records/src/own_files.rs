@@ -78,7 +78,6 @@ pub enum Kind {
     Finding,
     Schedule,
     RecallTable,
-    /// A JUnit report of any program. The user names this file itself, and an old report would pass for the new one.
     Junit,
     /// The link to the newest run.
     Latest,
@@ -110,7 +109,8 @@ impl Kind {
             Kind::Schedule => start.starts_with("#Thefaultsof"),
             Kind::RecallTable => start.starts_with('`') && start.contains("`ordealrecall--"),
             Kind::Junit => {
-                metadata.is_file() && metadata.len() == 0 || start.contains("<testsuite")
+                metadata.is_file() && metadata.len() == 0
+                    || start.contains(r#"<testsuitesname="ordeal""#)
             }
             Kind::Latest => leads_to_run(path),
             Kind::Unmarked => false,

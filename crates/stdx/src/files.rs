@@ -24,7 +24,10 @@ pub type Filter<'a> = &'a mut dyn FnMut(&Path, &fs::Metadata) -> io::Result<bool
 /// # Errors
 /// A file cannot be read or written.
 pub fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
-    Copier::new(&mut |_, _| Ok(true)).copy_content_of(from, to)
+    fs::create_dir_all(to)?;
+    copy_tree(WalkDir::new(from).min_depth(1), from, to, &mut |_, _| {
+        Ok(true)
+    })
 }
 
 /// Copies a file of any type with all that a database may rely on: owner, mode, times, holes, hard links and extended attributes.
@@ -32,7 +35,7 @@ pub fn copy_all(from: &Path, to: &Path) -> io::Result<()> {
 /// # Errors
 /// A file cannot be read or written, or `wanted` fails.
 pub fn copy(old: &Path, new: &Path, wanted: Filter<'_>) -> io::Result<()> {
-    Copier::new(wanted).copy(old, new)
+    copy_tree(WalkDir::new(old).follow_root_links(false), old, new, wanted)
 }
 
 /// Creates a file beside `path`, which [`NamedTempFile::persist`] then puts in its place. So no reader sees a part of it.
@@ -88,59 +91,52 @@ pub fn below(root: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
     Ok(files)
 }
 
-struct Copier<'a> {
-    wanted: Filter<'a>,
-    /// The copy of each file that has several names, by its device and inode.
-    first_names: HashMap<(u64, u64), PathBuf>,
-}
+fn copy_tree(walk: WalkDir, from: &Path, to: &Path, wanted: Filter<'_>) -> io::Result<()> {
+    // The copy of each file that has several names, by its device and inode.
+    let mut first_names: HashMap<(u64, u64), PathBuf> = HashMap::new();
+    let mut copied = Vec::new();
 
-impl<'a> Copier<'a> {
-    fn new(wanted: Filter<'a>) -> Copier<'a> {
-        Copier {
-            wanted,
-            first_names: HashMap::new(),
-        }
-    }
-
-    fn copy_content_of(&mut self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::create_dir_all(to)?;
-
-        for entry in fs::read_dir(from)? {
-            let name = entry?.file_name();
-            self.copy(&from.join(&name), &to.join(name))?;
-        }
-        Ok(())
-    }
-
-    fn copy(&mut self, old: &Path, new: &Path) -> io::Result<()> {
-        let found = fs::symlink_metadata(old)?;
-        if !(self.wanted)(old, &found)? {
-            return Ok(());
-        }
-
-        if found.is_file() && found.nlink() > 1 {
-            let inode = (found.dev(), found.ino());
-            if let Some(first) = self.first_names.get(&inode) {
-                remove(new)?;
-                return fs::hard_link(first, new);
+    let mut entries = walk.into_iter();
+    while let Some(entry) = entries.next().transpose()? {
+        let found = entry.metadata()?;
+        let old = entry.into_path();
+        if !wanted(&old, &found)? {
+            if found.is_dir() {
+                entries.skip_current_dir();
             }
-            self.first_names.insert(inode, new.into());
+            continue;
+        }
+
+        let mut new = to.to_path_buf();
+        new.extend(old.strip_prefix(from).map_err(io::Error::other)?);
+        if found.is_file() && found.nlink() > 1 {
+            let first = first_names
+                .entry((found.dev(), found.ino()))
+                .or_insert(new.clone());
+            if *first != new {
+                remove(&new)?;
+                fs::hard_link(first, new)?;
+                continue;
+            }
         }
 
         if found.is_dir() {
-            self.copy_content_of(old, new)?;
+            fs::create_dir_all(&new)?;
         } else if found.is_symlink() {
-            symlink(fs::read_link(old)?, new)?;
+            symlink(fs::read_link(&old)?, &new)?;
         } else if found.is_file() {
-            copy_content(old, new, found.len())?;
+            copy_content(&old, &new, found.len())?;
         } else {
             let kind = FileType::from_raw_mode(found.mode());
-            mknodat(CWD, new, kind, Mode::empty(), found.rdev())?;
+            mknodat(CWD, &new, kind, Mode::empty(), found.rdev())?;
         }
-
-        copy_attributes(old, new)?;
-        copy_metadata(&found, new)
+        copy_attributes(&old, &new)?;
+        copied.push((found, new));
     }
+
+    // A directory gets its mode and its time only once nothing more is created in it.
+    let mut innermost_first = copied.iter().rev();
+    innermost_first.try_for_each(|(found, new)| copy_metadata(found, new))
 }
 
 /// Returns the names and values of the extended attributes that belong to the data of a file.

@@ -16,6 +16,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use rustix::fs::{AtFlags, CWD, FileType, Mode, Timespec, Timestamps, XattrFlags};
 use tar::{Archive, Builder, Entry, EntryType, Header};
+use walkdir::WalkDir;
 
 use cluster::os::temporary::{SHARED, TemporaryDirectories};
 use console::exit::{self, Error};
@@ -123,6 +124,15 @@ impl Packer<'_> {
     }
 
     fn add_tree(&mut self, name: &Path) -> io::Result<()> {
+        let tree = WalkDir::new(self.parent.join(name)).follow_root_links(false);
+        for entry in tree.sort_by_file_name() {
+            let path = entry?.into_path();
+            self.add_file(path.strip_prefix(self.parent).map_err(io::Error::other)?)?;
+        }
+        Ok(())
+    }
+
+    fn add_file(&mut self, name: &Path) -> io::Result<()> {
         let path = self.parent.join(name);
         let metadata = path.symlink_metadata()?;
         let mut header = header(&metadata);
@@ -155,13 +165,7 @@ impl Packer<'_> {
         if metadata.file_type().is_socket() {
             header.set_entry_type(EntryType::Fifo);
         }
-        self.builder.append_data(&mut header, name, io::empty())?;
-        if metadata.is_dir() {
-            self.below(name)?
-                .iter()
-                .try_for_each(|name| self.add_tree(name))?;
-        }
-        Ok(())
+        self.builder.append_data(&mut header, name, io::empty())
     }
 
     /// Adds the facts about the next file that its header cannot hold.

@@ -235,6 +235,7 @@ fn nothing_that_judges_depends_on_what_acts_or_on_the_database_under_test() {
         ("crates/stdx", &helpers),
         ("crates/text-file", &helpers),
         ("crates/sandbox-types", &helpers),
+        ("crates/disk-model", &helpers),
         ("crates/console", &helpers),
         ("crates/records", acting),
         ("crates/verdict", acting),

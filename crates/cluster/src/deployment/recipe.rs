@@ -29,6 +29,8 @@ pub enum Theme {
     Frames,
     /// Power losses and errors at single steps of a disk.
     CrashPoints,
+    /// An I/O error at each kind of step in turn, on a single node where that is possible.
+    Errors,
     /// Threads that wait at single functions.
     Failpoints,
     /// Majorities that follow each other, with power losses in between.

@@ -49,6 +49,9 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         // Other programs mean a port or an address by these letters.
         format!(r"\b(?:mysql|mariadb)(?:admin|dump|sh)?{arguments} '?-p{value}"),
         format!(r"\b(?:mongo|mongosh|cqlsh|sshpass|rabbitmqadmin){arguments} -p *{value}"),
+        // Other programs imitate those. They reveal a password by a user before it, or by letters that spell no flag.
+        format!(r#" (?:-u ?|--user(?:name)?[ =])[\w@-]+{arguments} '?-p ?'?([a-zA-Z][^\s"'/=]*)(?:$|[\s"'])"#),
+        r#"(?:^|[\s"'])-p([a-zA-Z][^\s"'/=]*[A-Z\d!#%*+?@^~][^\s"'/=]+|[A-Z][^\s"'/=]{3,}|\d+[a-zA-Z][^\s"'/=]{2,})(?:$|[\s"'])"#.into(),
         format!(r"\b(?:redis|valkey)-cli{arguments} -a +{value}"),
         format!(r"\b(?:alias set \S+ \S+|add_user) \S+ {value}"),
     ];
@@ -280,6 +283,9 @@ mod tests {
             ("password: §", "oak-4711"),
             ("--password|§", "-oak-4711"),
             ("--auth|§", "oak-4711"),
+            ("./load|-p§", "oak-4711"),
+            ("./load|-p§|5", "HUNTER"),
+            ("./load|-u|app|-p|§", "maple"),
             ("DBPASS=§", "oak-4711"),
             ("--api-tokens=§", "oak-4711"),
             ("--hmac-key=§", "oak-4711"),
@@ -292,8 +298,7 @@ mod tests {
             assert_eq!(found, [secret], "{line}");
         }
 
-        let harmless =
-            "--num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b";
+        let harmless = "--num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b -p8080 -print0 -pthread -u load.py -pretty";
         let arguments = Vec::from_iter(harmless.split(' ').map(String::from));
         assert_eq!(credentials_in(&arguments), [""; 0]);
     }

@@ -656,12 +656,7 @@ impl Deployer for Described {
         let hello = self.file.hello().map_err(again)?.clone();
         let client = self.file.client()?;
         Ok(Box::new(Cluster::new(
-            commands,
-            suite,
-            client,
-            hello,
-            plan.limits(),
-            plan.stimulus.load.clone(),
+            commands, suite, client, hello, plan,
         )?))
     }
 }

@@ -6,7 +6,7 @@
 //! A step is one disk call. The harness groups the steps that it observes into kinds, such as `rename snap/*.db after
 //! write`. A kind consists of the call, a file name pattern, and the previous call on such a file. Rare kinds are
 //! picked as often as frequent ones. The fault prefers the kinds that it has seldom hit, counting earlier episodes of
-//! the swarm. Errors are counted apart from power losses, so each kind gets both.
+//! the swarm. Errors are counted apart from power losses, and go through the kinds in turn.
 //!
 //! With `means=after`, the node runs for up to 20 ms more, so it can acknowledge writes.
 
@@ -169,14 +169,18 @@ impl Injector for CrashPoint {
         let time = match self.phase {
             Phase::Running => fault.lasts,
             // A trap waits longer for steps that it has often hit, and the first ones are over by then. So some do not wait.
-            Phase::Recovery if self.seed.is_multiple_of(3) => Duration::ZERO,
+            Phase::Recovery if self.seed.is_multiple_of(3) && self.means != Means::Error => {
+                Duration::ZERO
+            }
             Phase::Recovery => cluster.behaviour().restart_time(),
         };
         let point = self.clone();
         let is_rare = traps::rare_steps(cluster, self.counted_as(), time, self.seed);
-        let wants = move |step: &Step| match point.is_named() {
-            true => point.matches(step),
-            false => is_rare(step),
+        let has_turn = traps::least_failed_steps(cluster, self.counted_as(), time);
+        let wants = move |step: &Step| match point.means {
+            _ if point.is_named() => point.matches(step),
+            Means::Error => has_turn(step),
+            Means::Before | Means::After => is_rare(step),
         };
         let trap = Trap::new(wants, self.skip, self.means);
         traps::arm(cluster, fault, nodes, trap);

@@ -76,6 +76,7 @@ pub(super) use action::takes_turns;
 pub use clock_skew::CLOCK_SKEW;
 pub use cluster::deployment::recipe::Theme;
 pub use crash_point::CRASH_POINT;
+pub(crate) use disk_faults::DISK_ERROR;
 pub use disk_full::DISK_FULL;
 pub use failpoint::{FAILPOINT, foreign_address};
 pub use handover::HANDOVER;

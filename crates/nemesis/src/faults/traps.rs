@@ -56,6 +56,21 @@ pub(super) fn rare_steps(
     }
 }
 
+/// Returns a choice of steps that gives each kind its error in turn. A kind without an error is taken at once. A kind with more
+/// errors must wait longer, because a kind with fewer errors may still come.
+pub(super) fn least_failed_steps(
+    cluster: &Cluster,
+    phase: &'static str,
+    time: Duration,
+) -> impl Fn(&Step) -> bool + use<> {
+    let behaviour = cluster.behaviour().clone();
+    let began = Instant::now();
+    move |step| {
+        let errors = f64::from(behaviour.crashes_at(&format!("{phase}: {}", step.kind)));
+        began.elapsed() >= time.mul_f64(LAST_CALL * errors / (errors + OFTEN))
+    }
+}
+
 /// Sets a trap on the disks of some nodes.
 pub(super) fn arm(cluster: &Cluster, fault: &Active, nodes: &[NodeId], trap: Trap) {
     let trap = Arc::new(trap);

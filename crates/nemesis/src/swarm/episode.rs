@@ -58,7 +58,7 @@ pub(super) fn main_fault(theme: Theme) -> Option<&'static Fault> {
     match theme {
         Theme::Scenarios => Some(&LINK_SCENARIO),
         Theme::Frames => Some(&SCENARIO),
-        Theme::CrashPoints => Some(&CRASH_POINT),
+        Theme::CrashPoints | Theme::Errors => Some(&CRASH_POINT),
         Theme::Failpoints => Some(&FAILPOINT),
         Theme::Handovers => Some(&HANDOVER),
         Theme::Cores => Some(&HEALTHY_CORE),
@@ -202,6 +202,7 @@ impl Swarm {
             }
             Some(spec) => self.draw_scenarios(spec, failover, plan, rng),
             None if theme == Theme::Load => {}
+            None if theme == Theme::Errors => self.draw_errors(plan),
             None if theme == Theme::Tasks => self.draw_tasks(plan, rng),
             None if theme == Theme::InterruptedTasks => {
                 self.draw_interrupted_tasks(failover, plan, rng)
@@ -219,7 +220,10 @@ impl Swarm {
         }
         if rng.random_bool(ENDS_WITH_CORE)
             && !self.goes_by_effect(theme)
-            && !matches!(theme, Theme::Tasks | Theme::InterruptedTasks)
+            && !matches!(
+                theme,
+                Theme::Tasks | Theme::InterruptedTasks | Theme::Errors
+            )
         {
             self.end_with_core(failover, longest, plan);
         }
@@ -447,6 +451,15 @@ impl Swarm {
         plan.stimulus
             .set_specs(actions.iter().map(|name| FaultSpec::plain(name)).collect());
         plan.stimulus.interval = whole_millis((2 * failover).min(plan.stimulus.time / 5));
+    }
+
+    /// Lets errors follow each other, with no other fault. Crash states then show whether the data of a failed call is on the disk.
+    fn draw_errors(&self, plan: &mut Plan) {
+        let errors = FaultSpec::plain(CRASH_POINT.name).with("means", Chosen::word("error"));
+        plan.stimulus.set_specs(vec![errors]);
+
+        let interval = self.profile.restart().max(FITTING);
+        plan.stimulus.interval = whole_millis(interval.min(plan.stimulus.time / 5));
     }
 
     /// Returns the factor by which this database needs longer intervals than a fast one.

@@ -50,10 +50,11 @@ impl Swarm {
             rate = rate.min(load.rate);
         }
 
+        let drawn_size = self.draw_size(plan, rng).filter(|_| theme != Theme::Errors);
         Load {
             rate,
             clients: ((load.clients as f64 * share.sqrt()) as usize).max(fewest),
-            value_size: self.draw_size(plan, rng).unwrap_or(load.value_size),
+            value_size: drawn_size.unwrap_or(load.value_size),
             ..load
         }
     }

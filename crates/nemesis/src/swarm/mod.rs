@@ -264,13 +264,15 @@ impl Swarm {
         self.put_load(&load, &mut plan);
         self.draw_shape(&mut plan, rng);
         self.draw_commands(&mut plan, rng);
+        let theme = recipe.map(|recipe| recipe.theme);
         if !plan.stimulus.plays_sequences() {
-            let theme = recipe.map(|recipe| recipe.theme);
             self.draw_old_data(theme, base.stimulus.time, &mut plan);
         }
 
         plan.stimulus.crash_states = false;
-        if self.is_turn_of_crash_states(&plan) && crate::crash_states::obstacle(&plan).is_none() {
+        if self.is_turn_of_crash_states(theme, &plan)
+            && crate::crash_states::obstacle(&plan).is_none()
+        {
             crate::crash_states::add_to(&mut plan, &self.features);
         }
 

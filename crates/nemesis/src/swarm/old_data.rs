@@ -342,7 +342,7 @@ impl Swarm {
         }
 
         // With slow restarts, a kind would come only a few times, and the other untried ones would have to wait.
-        if theme.is_some_and(|theme| self.is_first_attempt(theme, plan)) {
+        if theme.is_some_and(|theme| theme == Theme::Errors || self.is_first_attempt(theme, plan)) {
             return;
         }
 

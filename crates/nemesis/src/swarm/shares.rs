@@ -11,7 +11,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::Swarm;
 use super::episode::main_fault;
 use super::theme::usual;
-use crate::faults::{MEMBERSHIP, REQUEST_POINT};
+use crate::faults::{DISK_ERROR, MEMBERSHIP, REQUEST_POINT};
 use cluster::deployment::recipe::{Recipe, Theme};
 use records::plan::Plan;
 
@@ -19,7 +19,7 @@ use records::plan::Plan;
 ///
 /// Most databases leave no evidence, so it takes a certain order of faults until clients see anything. That is why
 /// scenarios find the most. A single server has no such order: it fails by its disk, or by a race.
-const SHARES: [(Theme, u32, u32); 16] = [
+const SHARES: [(Theme, u32, u32); 17] = [
     (Theme::Scenarios, 36, 0),
     (Theme::Disks, 26, 14),
     (Theme::Breadth, 8, 8),
@@ -29,6 +29,7 @@ const SHARES: [(Theme, u32, u32); 16] = [
     (Theme::Tasks, 6, 22),
     (Theme::Failpoints, 7, 7),
     (Theme::CrashPoints, 6, 10),
+    (Theme::Errors, 6, 14),
     (Theme::Handovers, 5, 0),
     (Theme::Schedule, 4, 0),
     (Theme::Load, 2, 10),
@@ -73,7 +74,16 @@ impl Swarm {
         if !self.next_actions().is_empty() {
             return Some(usual(Theme::Actions));
         }
+        if self.measures() && self.are_errors_untried() {
+            return Some(usual(Theme::Errors));
+        }
         Some(self.furthest_behind(seed, base))
+    }
+
+    /// Returns true until an episode has failed calls. Most databases handle errors worse than crashes, so a short swarm must
+    /// not leave that to chance.
+    fn are_errors_untried(&self) -> bool {
+        self.can_act(Theme::Errors) && !self.shares.themes.contains_key(&Theme::Errors)
     }
 
     /// Returns the recipes that can act, each with its share of the time.
@@ -146,8 +156,9 @@ impl Swarm {
     ///
     /// They test the disk of one node, and take up to half of their episode's time. A single server fails mostly by its
     /// disk, so all its episodes test them. On a replicated database, half of the episodes under load do.
-    pub(super) fn is_turn_of_crash_states(&self, plan: &Plan) -> bool {
-        let is_due = self.shares.with_states <= self.shares.without_states;
+    pub(super) fn is_turn_of_crash_states(&self, theme: Option<Theme>, plan: &Plan) -> bool {
+        let is_behind = self.shares.with_states <= self.shares.without_states;
+        let is_due = is_behind || theme == Some(Theme::Errors);
 
         self.saves_states && !plan.stimulus.plays_sequences() && (is_due || !self.plays_sequences())
     }
@@ -179,6 +190,7 @@ impl Swarm {
             Theme::Tasks | Theme::InterruptedTasks => {
                 self.faults.iter().any(|name| self.is_task(name))
             }
+            Theme::Errors => has_main_fault && self.has(&DISK_ERROR),
             Theme::Requests => self.fails_requests(),
             Theme::Load => self.faults.len() != 1 || !self.fails_requests(),
             _ => has_main_fault,

@@ -16,6 +16,9 @@ use cluster::deployment::recipe::one;
 /// Largest size that an episode's usual rate can carry. Recipes draw no more, so every client that pads must take it.
 pub const SMALL: usize = 1100;
 
+/// A size at which a value has a whole page to itself, wherever the value begins.
+pub(super) const BEYOND_PAGE: usize = 8200;
+
 /// Sizes at which databases change their ways: a sector, a row that moves out of its page, pages, a length of 16 bits.
 const EDGES: [usize; 9] = [512, 2048, 4096, 4096, 8192, 8192, 16_384, 32_768, 65_536];
 /// A database adds a key and headers of about so many bytes at most. The edge is then that much nearer.
@@ -38,7 +41,7 @@ fn lowest_rate(time: Duration) -> f64 {
 pub fn largest(workload: &str, limit: usize) -> usize {
     match workload {
         // Many parts share the rate, a late watch gets all that it missed at once, and lists are not padded.
-        "mix" | "watch" | "lease" | "append" | "set" => limit.min(8200),
+        "mix" | "watch" | "lease" | "append" | "set" => limit.min(BEYOND_PAGE),
         // One request has up to eight values.
         "wr" | "transactions" | "bank" => limit.div_ceil(4),
         _ => limit.min(LARGEST),

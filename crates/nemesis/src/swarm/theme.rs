@@ -4,8 +4,8 @@
 //!
 //! | database | most of the time | the rest |
 //! |---|---|---|
-//! | a cluster | scenarios, and faults of disks | an operator's tasks, membership, healthy cores, the least tried faults, failpoints, crash points, failovers, handovers, named schedules, heavy load |
-//! | a single server | an operator's tasks, and faults of disks | crash points, heavy load, the least tried faults, failpoints, kills |
+//! | a cluster | scenarios, and faults of disks | an operator's tasks, membership, healthy cores, the least tried faults, failpoints, crash points, I/O errors, failovers, handovers, named schedules, heavy load |
+//! | a single server | an operator's tasks, and faults of disks | I/O errors, crash points, heavy load, the least tried faults, failpoints, kills |
 //!
 //! If HTTP requests pass the proxy, failing them gets the largest share. The built-in `node` has fewer themes, and its
 //! scenarios get almost half of the time.
@@ -30,7 +30,7 @@
 use rand::rngs::StdRng;
 use workloads::mix;
 
-use super::tasks;
+use super::{sizes, tasks};
 use cluster::deployment::recipe::{self, Recipe, Theme, one};
 
 /// Number of turns. Every number up to 16 divides it, and so do 20, 24, 28 and 32. So no cycle is cut short at its end.
@@ -59,6 +59,7 @@ pub(super) fn usual(theme: Theme) -> Recipe {
         workloads: &WORKLOADS,
         alone: match theme {
             Theme::CrashPoints | Theme::Failpoints | Theme::Load => 0.5,
+            Theme::Errors => 1.0,
             // Damage needs other nodes.
             Theme::Disks => 0.25,
             _ => 0.0,
@@ -79,6 +80,14 @@ pub(super) fn usual(theme: Theme) -> Recipe {
 
     match theme {
         Theme::Load => heavy,
+        // A later write to the same page would save the data of a failed sync, so a record must span a whole page.
+        Theme::Errors => Recipe {
+            load: |nodes, workload, rng| recipe::Load {
+                value_size: sizes::BEYOND_PAGE,
+                ..load_under_faults(nodes, workload, rng)
+            },
+            ..with_faults
+        },
         Theme::Tasks => tasks::busy(with_faults),
         _ => with_faults,
     }

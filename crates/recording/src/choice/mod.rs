@@ -13,8 +13,9 @@
 //! - A campaign's journal counts the tested states of each kind, apart for single nodes and for clusters. Later runs
 //!   begin with the least tested kinds.
 //!
-//! A write is torn at the end of a 512-byte sector, between bytes that the write has changed. At one point, only the
-//! six newest files, the six newest changes of names or attributes, and 32 pages and 32 writes of one file are lost alone.
+//! A write is torn at the end of a 512-byte sector, between bytes that the write has changed. A write that begins
+//! just before the end of a sector is also torn there, within its header. At one point, only the six newest files, the six
+//! newest changes of names or attributes, and 32 pages and 32 writes of one file are lost alone.
 
 mod labels;
 mod points;

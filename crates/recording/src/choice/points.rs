@@ -244,12 +244,16 @@ impl Search<'_> {
             .iter()
             .zip(&self.steps)
             .any(|(disk, steps)| {
-                let newest_entry = disk.journal.0.back().map(|entry| entry.position);
-                let mut files = disk.files.values();
+                let newest_entry = disk
+                    .journal()
+                    .entries()
+                    .next_back()
+                    .map(|entry| entry.position);
+                let mut files = disk.files().values();
                 steps.last_change > Some(request)
                     && (newest_entry > Some(request)
                         || files.any(|file| {
-                            !file.failed.is_empty() || file.last_position() > Some(request)
+                            file.has_failed_writes() || file.last_position() > Some(request)
                         }))
             });
         signs.extend(is_unsynced.then_some("with unsynced changes"));
@@ -282,7 +286,7 @@ impl Search<'_> {
         let kind = self.steps[disk].take(format!("{verb} {label}").into(), 0, false);
 
         let mut point = self.point(position, position, Occasion::BeforeSync, disk);
-        let unsynced = &self.model.disks[disk].files;
+        let unsynced = self.model.disks[disk].files();
         point.file = file
             .filter(|file| unsynced.contains_key(file))
             .or(point.file);

@@ -4,14 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use disk_model::{Effect, PAGE, SECTOR, Step, common, pages_of};
 use sandbox_types::disk::DiskModel;
 
 use super::Rules;
 use super::points::{Occasion, Point};
-use crate::content::{Content, common};
+use crate::content::Content;
 use crate::event::{FileId, Position};
-use crate::model::Model;
-use crate::model::unsynced::{Effect, PAGE, Pending, SECTOR};
+use crate::model::{Model, Pending};
 use crate::state::Loss;
 
 /// Most files, and most changes of names, that are lost alone at one point. The newest ones come first.
@@ -26,6 +26,17 @@ const RECENT: usize = 8;
 /// Most bytes of a write that are compared with the old ones, to tear the write where they differ.
 const MOST_COMPARED: u64 = 1 << 20;
 
+/// The first bytes of a write that count as a header. Length, checksum and type of a record rarely need more.
+const HEADER: u64 = 16;
+
+/// The place at which a write is torn.
+#[derive(Clone, Copy)]
+enum Tear {
+    /// At the end of the sector that this random number chooses.
+    Anywhere(u64),
+    InHeader,
+}
+
 /// The unsynced changes that survive a crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Survivors {
@@ -39,6 +50,10 @@ pub enum Survivors {
     TornShort,
     /// All but the end of one write, and the file has its new length.
     Torn,
+    /// Like [`Survivors::TornShort`], for a write that is torn within its first bytes, where a record has its header.
+    TornHeaderShort,
+    /// Like [`Survivors::Torn`], for such a write.
+    TornHeader,
     /// The new length of one file, with zeros in place of its new data.
     Zeros,
     /// The same with old bytes of the disk.
@@ -64,10 +79,16 @@ pub enum Survivors {
 impl Survivors {
     /// Returns true if a file has only a part of a write.
     pub fn is_partial_write(self) -> bool {
-        use Survivors::{FirstPage, LastPage, OldBytes, Torn, TornShort, Zeros};
         matches!(
             self,
-            TornShort | Torn | Zeros | OldBytes | FirstPage | LastPage
+            Survivors::TornShort
+                | Survivors::Torn
+                | Survivors::TornHeaderShort
+                | Survivors::TornHeader
+                | Survivors::Zeros
+                | Survivors::OldBytes
+                | Survivors::FirstPage
+                | Survivors::LastPage
         )
     }
 }
@@ -84,7 +105,7 @@ fn unsynced_files(
     floor: Position,
 ) -> impl Iterator<Item = (FileId, Position)> {
     model.disks[disk]
-        .files
+        .files()
         .iter()
         .filter_map(move |(file, unsynced)| {
             let last = unsynced.last_position().filter(|last| *last >= floor)?;
@@ -99,10 +120,10 @@ fn unsynced_files(
 
 /// Returns the positions of a disk's unsynced changes of names and attributes from `floor` on, the newest first.
 fn unsynced_names(model: &Model, disk: usize, floor: Position) -> impl Iterator<Item = Position> {
-    let entries = model.disks[disk].journal.0.iter().rev();
+    let entries = model.disks[disk].journal().entries().rev();
     entries
         .take_while(move |entry| entry.position >= floor)
-        .filter(|entry| entry.changes_name_or_attributes())
+        .filter(|entry| entry.step.changes_name_or_attributes())
         .map(|entry| entry.position)
 }
 
@@ -113,26 +134,20 @@ fn changes_of(
     file: Option<FileId>,
     floor: Position,
 ) -> impl Iterator<Item = &Pending> + Clone {
-    let unsynced = file.and_then(|file| model.disks[disk].files.get(&file));
+    let unsynced = file.and_then(|file| model.disks[disk].files().get(&file));
     let changes = unsynced
         .into_iter()
-        .flat_map(|file| file.changes.iter().rev());
+        .flat_map(|file| file.changes().iter().rev());
     changes.take_while(move |change| change.position >= floor)
 }
 
-fn written(change: &Pending) -> Option<&Range<u64>> {
-    match &change.effect {
-        Effect::Write { bytes, .. } => Some(bytes),
-        Effect::Growth { .. } | Effect::Resize { .. } => None,
-    }
+/// Returns true if a sector ends within the header of a write. Among the frequent writes to a log, only a few are like that.
+fn has_tearable_header(bytes: &Range<u64>) -> bool {
+    crosses(&(bytes.start..bytes.end.min(bytes.start + HEADER)), SECTOR)
 }
 
 fn crosses(bytes: &Range<u64>, block: u64) -> bool {
     bytes.start / block != (bytes.end - 1) / block
-}
-
-fn pages_of(bytes: &Range<u64>) -> Range<u64> {
-    bytes.start / PAGE..bytes.end.div_ceil(PAGE)
 }
 
 /// Returns the lists of survivors that may give a point different states, each with the number of its states. It is cheap, and
@@ -145,7 +160,7 @@ pub(super) fn possible(model: &Model, point: &Point) -> Vec<(Survivors, u8)> {
     }
 
     let changes = changes_of(model, point.disk, point.file, floor(model));
-    let writes = changes.filter_map(written).take(MOST_PARTS);
+    let writes = changes.filter_map(Pending::written).take(MOST_PARTS);
     let mut pages = Vec::new();
     for page in writes.clone().flat_map(pages_of) {
         if pages.len() == MOST_PARTS {
@@ -171,12 +186,12 @@ fn with_one_state(model: &Model, point: &Point) -> Vec<Survivors> {
 
     if point.occasion != Occasion::AfterData {
         let has_unsynced = model.disks.iter().any(|disk| {
-            let mut files = disk.files.values();
-            disk.journal
-                .0
-                .back()
+            let mut files = disk.files().values();
+            disk.journal()
+                .entries()
+                .next_back()
                 .is_some_and(|entry| entry.position >= floor)
-                || files.any(|file| !file.failed.is_empty() || file.last_position() >= Some(floor))
+                || files.any(|file| file.has_failed_writes() || file.last_position() >= Some(floor))
         });
         possible.extend(has_unsynced.then_some(Survivors::Nothing));
 
@@ -186,7 +201,7 @@ fn with_one_state(model: &Model, point: &Point) -> Vec<Survivors> {
         let names = unsynced_names(model, point.disk, floor)
             .take(MOST_ALONE)
             .count();
-        let newest_entry = model.disks[point.disk].journal.0.back();
+        let newest_entry = model.disks[point.disk].journal().entries().next_back();
         let has_entries = newest_entry.is_some_and(|entry| entry.position >= floor);
         possible.extend((files > 0 && has_entries).then_some(Survivors::Names));
         if files > 1 {
@@ -211,7 +226,7 @@ fn with_one_state(model: &Model, point: &Point) -> Vec<Survivors> {
 
 fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivors> {
     let mut recent = changes_of(model, point.disk, point.file, floor).take(RECENT);
-    let writes = recent.clone().filter_map(written);
+    let writes = recent.clone().filter_map(Pending::written);
     let mut possible = Vec::new();
 
     let pages = writes
@@ -222,9 +237,12 @@ fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivor
     }
     let is_tearable = writes.clone().any(|bytes| crosses(bytes, SECTOR));
     possible.extend(is_tearable.then_some(Survivors::Torn));
+    let has_header = writes.clone().any(has_tearable_header);
+    possible.extend(has_header.then_some(Survivors::TornHeader));
 
     if recent.any(|change| matches!(change.effect, Effect::Growth { .. })) {
         possible.extend(is_tearable.then_some(Survivors::TornShort));
+        possible.extend(has_header.then_some(Survivors::TornHeaderShort));
         possible.extend((model.store.model != DiskModel::Ext4).then_some(Survivors::Zeros));
         possible.extend((model.store.model == DiskModel::Posix).then_some(Survivors::OldBytes));
     }
@@ -234,10 +252,13 @@ fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivor
 fn has_unsynced_first_start(model: &Model) -> bool {
     let floor = floor(model);
     model.disks.iter().any(|disk| {
-        let mut oldest = disk.files.values().filter_map(|file| file.changes.front());
-        disk.journal
-            .0
-            .front()
+        let mut oldest = disk
+            .files()
+            .values()
+            .filter_map(|file| file.changes().front());
+        disk.journal()
+            .entries()
+            .next()
             .is_some_and(|entry| entry.position < floor)
             || oldest.any(|change| change.position < floor)
     })
@@ -296,8 +317,10 @@ impl Chooser<'_> {
                 let writes = self.bytes_within(&(0..u64::MAX), false);
                 Vec::from_iter(self.choose(writes, variant, random))
             }
-            Survivors::Torn => self.tear(false, random).unwrap_or_default(),
-            Survivors::TornShort => self.tear(true, random).unwrap_or_default(),
+            Survivors::Torn => self.tear(Tear::Anywhere(random), false),
+            Survivors::TornShort => self.tear(Tear::Anywhere(random), true),
+            Survivors::TornHeader => self.tear(Tear::InHeader, false),
+            Survivors::TornHeaderShort => self.tear(Tear::InHeader, true),
         }
     }
 
@@ -321,7 +344,7 @@ impl Chooser<'_> {
     fn all_data(&self, floor: Position) -> Vec<Loss> {
         let mut losses = Vec::new();
         for (number, disk) in self.model.disks.iter().enumerate() {
-            for file in disk.files.keys() {
+            for file in disk.files().keys() {
                 losses.extend(self.data_of(number, Some(*file), floor));
             }
         }
@@ -333,32 +356,24 @@ impl Chooser<'_> {
             return Vec::new();
         }
         let changes = changes_of(self.model, disk, file, floor);
-        let losses = changes.filter_map(|change| match &change.effect {
-            Effect::Write { bytes, .. } => Some(Loss::Bytes {
-                position: change.position,
-                bytes: bytes.clone(),
-                leaves_old_blocks: false,
-            }),
-            Effect::Growth { from, .. } => Some(Loss::Growth {
-                position: change.position,
-                length: *from,
-            }),
-            Effect::Resize { .. } => None,
-        });
-        losses.collect()
+        changes.filter_map(Pending::whole_loss).collect()
     }
 
     fn all_entries(&self, floor: Position) -> Vec<Loss> {
         let Model { image, store, .. } = self.model;
         let mut losses = Vec::new();
-        for entry in self.model.disks.iter().flat_map(|disk| &disk.journal.0) {
-            let mut names = entry.undo.iter().map(|(name, _)| name);
+        for entry in self
+            .model
+            .disks
+            .iter()
+            .flat_map(|disk| disk.journal().entries())
+        {
+            let mut names = entry.step.names();
             let has_spared_name = self.rules.spares_name.as_ref().is_some_and(|is_spared| {
                 names.any(|name| is_spared(&image.path_of(name, &store.first)))
             });
-            let own_file = entry.resized.or(entry.replaced.as_ref().map(|it| it.file));
-            let has_spared_file = own_file.is_some_and(|file| self.is_spared(file));
-            let has_effect = entry.changes_name_or_attributes() || entry.resized.is_some();
+            let has_spared_file = matches!(entry.step, Step::Resized(file) | Step::Attributes(file) if self.is_spared(file));
+            let has_effect = !matches!(entry.step, Step::Flushed(_));
             if entry.position >= floor && has_effect && !has_spared_name && !has_spared_file {
                 losses.push(Loss::Entry {
                     position: entry.position,
@@ -375,13 +390,13 @@ impl Chooser<'_> {
     }
 
     fn own_writes(&self) -> impl Iterator<Item = &Range<u64>> {
-        self.own_changes().filter_map(written)
+        self.own_changes().filter_map(Pending::written)
     }
 
     /// Loses all unsynced writes to these bytes of the point's file. Its length survives.
     fn bytes_within(&self, range: &Range<u64>, leaves_old_blocks: bool) -> Vec<Loss> {
         let losses = self.own_changes().filter_map(|change| {
-            let bytes = common(written(change)?, range);
+            let bytes = common(change.written()?, range);
             (!bytes.is_empty()).then_some(Loss::Bytes {
                 position: change.position,
                 bytes,
@@ -392,7 +407,7 @@ impl Chooser<'_> {
     }
 
     /// Tears the newest write that has changed bytes on both sides of the end of a sector.
-    fn tear(&self, cuts_file: bool, random: u64) -> Option<Vec<Loss>> {
+    fn tear(&self, place: Tear, cuts_file: bool) -> Vec<Loss> {
         for change in self.own_changes().take(RECENT) {
             let Effect::Write {
                 bytes, old_length, ..
@@ -400,7 +415,11 @@ impl Chooser<'_> {
             else {
                 continue;
             };
-            let Some(changed) = self.changed_bytes(change) else {
+            let (changed, random) = match place {
+                Tear::Anywhere(random) => (self.changed_bytes(change), random),
+                Tear::InHeader => (has_tearable_header(bytes).then(|| bytes.clone()), 0),
+            };
+            let Some(changed) = changed else {
                 continue;
             };
 
@@ -423,17 +442,15 @@ impl Chooser<'_> {
                 position,
                 length: tear,
             }));
-            return Some(losses);
+            return losses;
         }
-        None
+        Vec::new()
     }
 
     /// Returns the range from the first to the last byte that a write has changed. A database often writes a whole page to
     /// change a few bytes of it, and a tear beside those bytes would test nothing.
     fn changed_bytes(&self, change: &Pending) -> Option<Range<u64>> {
-        let Effect::Write { bytes, before, .. } = &change.effect else {
-            return None;
-        };
+        let bytes = change.written()?;
         if !crosses(bytes, SECTOR) {
             return None;
         }
@@ -444,7 +461,7 @@ impl Chooser<'_> {
         let store = &self.model.store;
         let file = self.point.file?;
         let mut old = Content::default();
-        old.restore(bytes, before);
+        old.restore(bytes, &change.before.extents);
         let old = store.bytes_of(file, &old, bytes).ok()?;
         let new = &self.model.image.file(file, &store.first).content;
         let new = store.bytes_of(file, new, bytes).ok()?;

@@ -1,36 +1,49 @@
 //! Replays a recording: the files that programs see, and the changes among them that a power loss can still undo.
-//!
-//! The rules are those of the running disk, in `disk/model.rs` of the sandbox. That disk decides when a sync commits the
-//! file system's journal, and records its decision.
 
 pub(crate) mod image;
-pub(crate) mod journal;
-pub(crate) mod unsynced;
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use sandbox_types::disk::DiskModel;
+use disk_model::{FileSync, Moment, Step, Write};
 
 use crate::attributes::Attributes;
+use crate::content::{Extents, Source};
 use crate::event::{
-    Body, Change, DiskEvent, Event, FileId, FileKind, Mark, Name, Position, SyncOutcome,
+    Body, Change, DiskEvent, Event, FileId, FileKind, Mark, Name, Position, SyncCall, SyncOutcome,
 };
 use crate::store::Store;
 use image::{Image, file_named};
-use journal::{Dependency, Entry, Journal, Replaced};
-use unsynced::{Effect, Pending, Unsynced};
 
-/// Age at which the kernel has written a change back without a sync.
-const WRITTEN_BACK_NS: u64 = 35_000_000_000;
+pub(crate) type Volatile = disk_model::Volatile<FileId, Before, Undo>;
+pub(crate) type Pending = disk_model::Pending<Before>;
+pub(crate) type Damage = disk_model::Damage<FileId, Before>;
 
-/// Age at which ext4 has committed its journal.
-pub(crate) const EXT4_COMMITS_NS: u64 = 5_000_000_000;
+/// The state of a file before a change of its data.
+#[derive(Clone, Debug)]
+pub(crate) struct Before {
+    /// The content that the change has replaced.
+    pub(crate) extents: Arc<Extents>,
+    pub(crate) modified: Option<SystemTime>,
+}
 
-/// Time between two searches for changes that have reached these ages.
-const AGE_EVERY_NS: u64 = 100_000_000;
+/// The facts that a step has replaced, apart from the names.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Undo {
+    /// The directories of its names, each with its earlier time of modification.
+    pub(crate) directory_times: Vec<(FileId, Option<SystemTime>)>,
+    pub(crate) replaced: Option<Replaced>,
+}
+
+/// The attributes that a call has replaced.
+#[derive(Clone, Debug)]
+pub(crate) struct Replaced {
+    pub(crate) attributes: Option<Arc<Attributes>>,
+    pub(crate) modified: Option<SystemTime>,
+    /// The time of modification that the call has left.
+    pub(crate) modified_after: SystemTime,
+}
 
 /// All disks at one position.
 #[derive(Clone, Debug)]
@@ -40,36 +53,23 @@ pub(crate) struct Model {
     pub(crate) now_ns: u64,
     pub(crate) image: Image,
     /// The unsynced changes of each node's disk.
-    pub(crate) disks: Vec<DiskState>,
+    pub(crate) disks: Vec<Volatile>,
     /// Position at which the first start was over. `None` until then.
     pub(crate) ready: Option<Position>,
-    /// The running disk does not have the entries before this position in its journal, so it records no commit for them.
-    pub(crate) tracked_from: Position,
-    aged_ns: u64,
     /// The time of modification that the present event gives its files.
     modified: SystemTime,
-}
-
-#[derive(Clone, Debug, Default)]
-pub(crate) struct DiskState {
-    pub(crate) journal: Journal,
-    pub(crate) files: BTreeMap<FileId, Arc<Unsynced>>,
-    /// ext4 and XFS would have committed the entries up to this position.
-    pub(crate) committed_in_order: Option<Position>,
 }
 
 impl Model {
     pub(crate) fn new(store: Arc<Store>) -> Model {
         Model {
-            disks: vec![DiskState::default(); store.nodes],
+            disks: vec![Volatile::new(store.model); store.nodes],
             modified: store.began,
             store,
             position: 0,
             now_ns: 0,
             image: Image::default(),
             ready: None,
-            tracked_from: 0,
-            aged_ns: 0,
         }
     }
 
@@ -78,14 +78,18 @@ impl Model {
         let files = self.image.files.values();
         let extents = files.map(|file| file.content.extents().saturating_sub(1));
 
-        let unsynced = self.disks.iter().flat_map(|disk| disk.files.values());
-        let changes = unsynced.map(|file| file.changes.len().saturating_sub(2));
+        let unsynced = self.disks.iter().flat_map(|disk| disk.files().values());
+        let changes = unsynced.map(|file| file.changes().len().saturating_sub(2));
         extents.chain(changes).sum()
     }
 
     /// Returns the number of names, files and entries of journals. A copy of the model needs only a pointer to each.
     pub(crate) fn shared_parts(&self) -> usize {
-        let entries: usize = self.disks.iter().map(|disk| disk.journal.0.len()).sum();
+        let entries: usize = self
+            .disks
+            .iter()
+            .map(|disk| disk.journal().entries().len())
+            .sum();
         self.image.names.len() + self.image.files.len() + entries
     }
 
@@ -95,55 +99,71 @@ impl Model {
         self.modified = event
             .modified
             .unwrap_or_else(|| self.store.began + Duration::from_nanos(event.at_ns));
-        if self.now_ns > self.aged_ns + AGE_EVERY_NS {
-            self.age();
+        for disk in &mut self.disks {
+            disk.age(self.now_ns);
         }
 
         match &event.body {
             Body::Disk { disk, event } => self.apply_to_disk(*disk, event),
-            Body::Mark(Mark::Ready) if self.ready.is_none() => {
-                self.ready = Some(self.position);
-                self.tracked_from = self.position;
-            }
+            Body::Mark(Mark::Ready) if self.ready.is_none() => self.ready = Some(self.position),
             Body::Mark(_) => {}
         }
         self.position += 1;
     }
 
+    fn now(&self) -> Moment {
+        Moment {
+            position: self.position,
+            at_ns: self.now_ns,
+        }
+    }
+
     fn apply_to_disk(&mut self, disk: usize, event: &DiskEvent) {
+        let now = self.now();
         match event {
             DiskEvent::Change(change) => self.change(disk, change),
             DiskEvent::Settled(changes) => {
                 changes.iter().for_each(|change| self.change(disk, change));
-                if let Some(state) = self.disks.get_mut(disk) {
-                    *state = DiskState::default();
+                if let Some(volatile) = self.disks.get_mut(disk) {
+                    *volatile = Volatile::new(self.store.model);
+                    volatile.sync_names(now);
                 }
             }
+            // The disk with the output of a test never loses power.
             _ if disk >= self.disks.len() => {}
             DiskEvent::Sync {
+                call,
                 file,
+                directories,
                 bytes,
                 outcome,
-                ..
-            } => match (outcome, file) {
-                (SyncOutcome::Done, Some(file)) => self.sync(disk, *file, bytes),
-                (SyncOutcome::Done, None) => self.sync_disk(disk),
-                (SyncOutcome::Failed, Some(file)) => {
-                    self.disks[disk].update(*file, |unsynced| unsynced.fail(bytes));
+            } => match (outcome, *file) {
+                (SyncOutcome::Done, Some(file)) => {
+                    let sync = FileSync {
+                        file,
+                        directories,
+                        bytes: bytes.clone(),
+                        only_data: *call == SyncCall::Fdatasync,
+                    };
+                    self.sync(disk, &sync);
                 }
+                (SyncOutcome::Done, None) => self.sync_disk(disk),
+                (SyncOutcome::Failed, Some(file)) => self.disks[disk].fail_sync(file, bytes),
                 (SyncOutcome::Failed | SyncOutcome::Faked, _) => {}
             },
             DiskEvent::RangeSynced(_) | DiskEvent::MapWatched(_) => {}
-            DiskEvent::CommittedInOrder(last) => self.disks[disk].committed_in_order = Some(*last),
-            DiskEvent::Committed(positions) => self.commit(disk, |entry| {
-                positions.binary_search(&entry.position).is_ok()
-            }),
-            DiskEvent::Flushed { file, before } => self.flush(disk, *file, *before),
+            DiskEvent::Allocated(file) => self.disks[disk].allocate(now, *file),
+            DiskEvent::Closed(file) => self.disks[disk].close(now, *file, Undo::default()),
+            DiskEvent::Spared(positions) => {
+                self.disks[disk].spare(|entry| positions.binary_search(&entry.position).is_ok());
+            }
         }
     }
 
     fn change(&mut self, disk: usize, change: &Change) {
         let store = self.store.clone();
+        let named = |image: &Image, name| file_named(&image.names, name, &store.first);
+
         match change {
             Change::Created {
                 file,
@@ -156,47 +176,65 @@ impl Model {
                 image.attributes = Some(attributes.clone());
                 image.modified = Some(attributes.modified);
                 if let Some(name) = name {
-                    self.assign(disk, &[(name, Some(*file))]);
+                    let step = Step::Created(*file, name.clone());
+                    self.assign(disk, step, &[(name, Some(*file))]);
                 }
             }
-            Change::Linked { file, name } => self.assign(disk, &[(name, Some(*file))]),
-            Change::Removed { name, .. } => self.assign(disk, &[(name, None)]),
+            Change::Linked { file, name } => {
+                let step = Step::Linked(*file, name.clone());
+                self.assign(disk, step, &[(name, Some(*file))]);
+            }
+            Change::Removed { file, name } => {
+                self.assign(disk, Step::Removed(*file, name.clone()), &[(name, None)]);
+            }
             Change::Renamed { file, from, to } => {
-                self.assign(disk, &[(from, None), (to, Some(*file))]);
+                let step = Step::Renamed {
+                    file: *file,
+                    is_directory: self.is_directory(*file),
+                    from: from.clone(),
+                    to: to.clone(),
+                    replaced: named(&self.image, to),
+                };
+                self.assign(disk, step, &[(from, None), (to, Some(*file))]);
             }
             Change::Exchanged { one, other } => {
-                let of_one = file_named(&self.image.names, one, &store.first);
-                let of_other = file_named(&self.image.names, other, &store.first);
-                self.assign(disk, &[(one, of_other), (other, of_one)]);
+                let files = named(&self.image, one).zip(named(&self.image, other));
+                if let Some((of_one, of_other)) = files {
+                    let step = Step::Exchanged([(of_other, one.clone()), (of_one, other.clone())]);
+                    self.assign(disk, step, &[(one, Some(of_other)), (other, Some(of_one))]);
+                }
             }
             Change::Written {
                 file,
                 bytes,
                 source,
+                fills_hole,
                 ..
-            } => self.write(disk, *file, bytes, *source),
+            } => self.write(disk, *file, bytes, *source, *fills_hole),
             Change::Resized { file, length } => self.resize(disk, *file, *length),
             Change::Attributes {
                 file,
                 attributes,
                 can_be_lost,
             } => {
-                let replaced = self.set_attributes(*file, attributes);
-                if let Some(state) = self.disks.get_mut(disk).filter(|_| *can_be_lost) {
-                    let mut entry = Entry::new(self.position, self.now_ns);
-                    entry.replaced = Some(replaced);
-                    entry.needs.push(Dependency::AttributesOf(*file));
-                    entry.provides.push(Dependency::AttributesOf(*file));
-                    state.journal.0.push_back(Arc::new(entry));
+                let undo = Undo {
+                    replaced: Some(self.set_attributes(*file, attributes)),
+                    ..Undo::default()
+                };
+                if *can_be_lost {
+                    self.add_step(disk, Step::Attributes(*file), undo);
                 }
             }
         }
     }
 
+    fn is_directory(&self, file: FileId) -> bool {
+        self.image.file(file, &self.store.first).kind == FileKind::Directory
+    }
+
     fn set_attributes(&mut self, file: FileId, attributes: &Arc<Attributes>) -> Replaced {
         let image = self.image.file_mut(file, &self.store.first);
         Replaced {
-            file,
             attributes: image.attributes.replace(attributes.clone()),
             modified: image.modified.replace(attributes.modified),
             modified_after: attributes.modified,
@@ -204,41 +242,24 @@ impl Model {
     }
 
     /// Changes some names in one step.
-    fn assign(&mut self, disk: usize, assignments: &[(&Name, Option<FileId>)]) {
+    fn assign(&mut self, disk: usize, step: Step<FileId>, names: &[(&Name, Option<FileId>)]) {
         let first = &self.store.first;
-        let mut entry = Entry::new(self.position, self.now_ns);
-        for (name, file) in assignments {
-            let before = self.image.assign(name, *file, first);
-            entry.undo.push(((*name).clone(), before));
+        let mut undo = Undo::default();
+        for (name, file) in names {
+            self.image.assign(name, *file, first);
 
             let directory = self.image.file_mut(name.directory, first);
             let modified = directory.modified.replace(self.modified);
-            entry.times_before.push((name.directory, modified));
+            undo.directory_times.push((name.directory, modified));
         }
+        self.add_step(disk, step, undo);
+    }
 
-        if !self.store.model.syncs_in_order() {
-            let directory = assignments[0].0.directory;
-            let is_move = assignments
-                .iter()
-                .any(|(name, _)| name.directory != directory);
-            for ((name, file), (_, before)) in assignments.iter().zip(&entry.undo) {
-                entry.provides.push(Dependency::Name((*name).clone()));
-                entry.provides.push(Dependency::ContentOf(name.directory));
-                entry.provides.extend(file.map(Dependency::NameOf));
-                entry.needs.push(Dependency::Name((*name).clone()));
-                // A directory that is only renamed has not been emptied, so its entries may still be lost.
-                let is_moved = assignments.iter().any(|(_, file)| file == before);
-                let removed = before.filter(|_| !is_moved);
-                entry.needs.extend(removed.map(Dependency::ContentOf));
-                if is_move {
-                    let above = self.image.ancestors(name.directory, first).into_iter();
-                    entry.needs.extend(above.map(Dependency::NameOf));
-                }
-            }
-        }
-
-        if let Some(state) = self.disks.get_mut(disk) {
-            state.journal.0.push_back(Arc::new(entry));
+    fn add_step(&mut self, disk: usize, step: Step<FileId>, undo: Undo) {
+        let now = self.now();
+        if let Some(volatile) = self.disks.get_mut(disk) {
+            let ancestors = |directory| self.image.ancestors(directory, &self.store.first);
+            volatile.step(now, step, ancestors, undo);
         }
     }
 
@@ -247,154 +268,59 @@ impl Model {
         disk: usize,
         file: FileId,
         bytes: &Range<u64>,
-        source: Option<crate::content::Source>,
+        source: Option<Source>,
+        fills_hole: bool,
     ) {
+        let now = self.now();
         let image = self.image.file_mut(file, &self.store.first);
-        let modified = image.modified.replace(self.modified);
-        let old_length = image.content.length();
-        let before = Arc::new(image.content.slice(bytes));
+        let write = Write {
+            bytes: bytes.clone(),
+            old_length: image.content.length(),
+            fills_hole,
+        };
+        let before = Before {
+            extents: Arc::new(image.content.slice(bytes)),
+            modified: image.modified.replace(self.modified),
+        };
         image.content.write(bytes.clone(), source);
 
-        let write = Effect::Write {
-            bytes: bytes.clone(),
-            before,
-            old_length,
-        };
-        self.add_unsynced(disk, file, modified, write);
-        if bytes.end > old_length {
-            let growth = Effect::Growth {
-                from: old_length,
-                to: bytes.end,
-            };
-            self.add_unsynced(disk, file, modified, growth);
+        match (self.disks.get_mut(disk), source) {
+            (Some(volatile), Some(_)) => volatile.write(now, file, write, before),
+            (Some(volatile), None) => volatile.punch(now, file, write, before, Undo::default()),
+            (None, _) => {}
         }
     }
 
     fn resize(&mut self, disk: usize, file: FileId, to: u64) {
+        let now = self.now();
         let image = self.image.file_mut(file, &self.store.first);
-        let modified = image.modified.replace(self.modified);
         let from = image.content.length();
-        let before = Arc::new(image.content.slice(&(to..from)));
+        let before = Before {
+            extents: Arc::new(image.content.slice(&(to..from))),
+            modified: image.modified.replace(self.modified),
+        };
         image.content.resize(to);
 
-        if from != to {
-            self.add_unsynced(disk, file, modified, Effect::Resize { from, to, before });
-        }
-        if let Some(state) = self.disks.get_mut(disk) {
-            let mut entry = Entry::new(self.position, self.now_ns);
-            entry.resized = Some(file);
-            state.journal.0.push_back(Arc::new(entry));
+        if let Some(volatile) = self.disks.get_mut(disk) {
+            volatile.resize(now, file, from..to, before, Undo::default());
         }
     }
 
-    fn add_unsynced(
-        &mut self,
-        disk: usize,
-        file: FileId,
-        modified_before: Option<SystemTime>,
-        effect: Effect,
-    ) {
-        if let Some(state) = self.disks.get_mut(disk) {
-            Arc::make_mut(state.files.entry(file).or_default()).push(Pending {
-                modified_before,
-                position: self.position,
-                at_ns: self.now_ns,
-                effect,
-            });
+    fn sync(&mut self, disk: usize, sync: &FileSync<'_, FileId>) {
+        let now = self.now();
+        if self.is_directory(sync.file) {
+            self.disks[disk].sync_directory(now, sync.file, sync.directories);
+        } else {
+            self.disks[disk].sync_file(now, sync);
         }
-    }
-
-    fn sync(&mut self, disk: usize, file: FileId, bytes: &Range<u64>) {
-        let model = self.store.model;
-        let is_directory = self.image.file(file, &self.store.first).kind == FileKind::Directory;
-        if !is_directory {
-            self.disks[disk].update(file, |unsynced| unsynced.sync(bytes));
-        }
-
-        // Without a decision of the running disk, assume that the sync commits all that it can. That only loses states.
-        let tracked_from = self.tracked_from;
-        self.commit(disk, |entry| {
-            let has_attributes = entry.replaced.as_ref().is_some_and(|it| it.file == file);
-            let is_assumed =
-                entry.position < tracked_from && (model.keeps_order() || has_attributes);
-            if is_directory {
-                let has_name = entry.undo.iter().any(|(name, _)| name.directory == file);
-                is_assumed || has_name || model.syncs_in_order()
-            } else {
-                is_assumed || !model.syncs_in_order() && entry.resized == Some(file)
-            }
-        });
     }
 
     fn sync_disk(&mut self, disk: usize) {
-        self.commit(disk, |_| true);
-        self.disks[disk].update_all(|unsynced| unsynced.sync(&(0..u64::MAX)));
-    }
-
-    fn flush(&mut self, disk: usize, file: FileId, before: Option<Position>) {
-        let entries = &mut self.disks[disk].journal.0;
-        if before.is_none() {
-            entries.push_back(Arc::new(Entry::new(self.position, self.now_ns)));
+        let now = self.now();
+        let volatile = &mut self.disks[disk];
+        for file in Vec::from_iter(volatile.files().keys().copied()) {
+            volatile.sync_data(file);
         }
-
-        let position = before.unwrap_or(self.position);
-        match entries.iter_mut().rfind(|entry| entry.position == position) {
-            Some(entry) => Arc::make_mut(entry).flushed = Some((file, self.position)),
-            None => {
-                let now = self.position;
-                self.disks[disk].update(file, |unsynced| unsynced.make_durable_before(now));
-            }
-        }
-    }
-
-    fn commit(&mut self, disk: usize, is_chosen: impl Fn(&Entry) -> bool) {
-        let state = &mut self.disks[disk];
-
-        // The last length of a file replaces its earlier ones, and each of those would cost a pass over its changes.
-        let mut last_resizes = BTreeMap::new();
-        for entry in state.journal.commit(self.store.model, is_chosen) {
-            last_resizes.extend(entry.resized.map(|file| (file, entry.position)));
-            if let Some((file, until)) = entry.flushed {
-                state.update(file, |unsynced| unsynced.make_durable_before(until));
-            }
-        }
-        for (file, position) in last_resizes {
-            state.update(file, |unsynced| unsynced.commit_length(position));
-        }
-    }
-
-    /// Makes the changes durable that the kernel has written by now without a sync.
-    pub(crate) fn age(&mut self) {
-        self.aged_ns = self.now_ns;
-        let pages_due_ns = self.now_ns.saturating_sub(WRITTEN_BACK_NS);
-        let entries_due_ns = match self.store.model {
-            DiskModel::Ext4 => self.now_ns.saturating_sub(EXT4_COMMITS_NS),
-            DiskModel::Common | DiskModel::Journaled | DiskModel::Posix => pages_due_ns,
-        };
-
-        for disk in 0..self.disks.len() {
-            self.commit(disk, |entry| entry.at_ns < entries_due_ns);
-            if pages_due_ns > 0 {
-                self.disks[disk].update_all(|unsynced| unsynced.age(pages_due_ns));
-            }
-        }
-    }
-}
-
-impl DiskState {
-    fn update(&mut self, file: FileId, change: impl FnOnce(&mut Unsynced)) {
-        if let Some(unsynced) = self.files.get_mut(&file) {
-            change(Arc::make_mut(unsynced));
-            if unsynced.is_empty() {
-                self.files.remove(&file);
-            }
-        }
-    }
-
-    fn update_all(&mut self, change: impl Fn(&mut Unsynced)) {
-        self.files.retain(|_, unsynced| {
-            change(Arc::make_mut(unsynced));
-            !unsynced.is_empty()
-        });
+        volatile.sync_names(now);
     }
 }

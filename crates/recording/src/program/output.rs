@@ -6,8 +6,9 @@
 use std::io;
 
 use crate::content::Source;
+use disk_model::PAGE;
+
 use crate::event::{Body, Change, DiskEvent, FileId, Mark};
-use crate::model::unsynced::PAGE;
 use crate::recorder::Recording;
 
 /// How a program has printed its lines.
@@ -108,6 +109,7 @@ pub(super) fn join_lines(recording: &mut Recording) -> io::Result<Printing> {
                     bytes: shown..end,
                     source: Some(Source::Recorded(place)),
                     is_mapped: false,
+                    fills_hole: false,
                 }),
             }
         };

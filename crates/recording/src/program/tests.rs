@@ -6,14 +6,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
+use disk_model::PAGE;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use sandbox_types::disk::DiskModel;
 use tempfile::TempDir;
 
 use super::Printing;
-use crate::model::unsynced::PAGE;
-use crate::{Limits, Mark, Recorder, Timeline, Workspace};
+use crate::{Limits, Mark, Piece, Recorder, Timeline, Workspace};
 
 const NO_LIMITS: Limits = Limits {
     bytes: u64::MAX,
@@ -66,9 +66,9 @@ impl Program {
 
     fn write(&self, disk: usize, path: &str, offset: u64, bytes: &[u8]) {
         let disk = self.recorder.of_disk(disk);
-        let mut writer = disk.writer();
+        let mut writer = disk.writer(Instant::now());
         let file = inode(&self.directory.path().join(path));
-        let change = writer.written(file, offset, bytes, false).unwrap();
+        let change = writer.written(file, &Piece::plain(offset, bytes)).unwrap();
         writer.push_change(change, None);
     }
 
@@ -99,7 +99,7 @@ impl Program {
 fn create(recorder: &Arc<Recorder>, disk: usize, path: &Path) {
     fs::write(path, "").unwrap();
     let disk = recorder.of_disk(disk);
-    let mut writer = disk.writer();
+    let mut writer = disk.writer(Instant::now());
     let name = writer.name(inode(path.parent().unwrap()), path.file_name().unwrap());
     let change = writer.created(inode(path), path, name).unwrap();
     writer.push_change(change, None);

@@ -82,7 +82,7 @@ fn record(stored: &mut Value, directory: &Path) -> Result<()> {
 
 /// Returns the flags of a stored command in today's spelling, without those that are about its machine.
 fn flags_in(command: &str) -> Vec<String> {
-    let all = shlex::split(command).unwrap_or_default();
+    let all = shell_words::split(command).unwrap_or_default();
     let mut words = all.into_iter().skip_while(|word| word != "--system");
     let mut flags = Vec::new();
 
@@ -109,7 +109,7 @@ pub(super) fn convert_parts(value: &mut Value) -> Result<()> {
                     ("failures" | "start_crashes", Value::Array(all)) => {
                         all.iter_mut().try_for_each(convert_failure)?
                     }
-                    ("plan", part) => plan::rename_verbs(part),
+                    ("plan", part) => plan::rename_words(part),
                     (_, part) => convert_parts(part)?,
                 }
             }

@@ -5,6 +5,7 @@ use std::path::Path;
 use serde_json::{Result, Value};
 
 use super::{or_default, set};
+use crate::plan::Cadence;
 use crate::result::failure::Failure;
 use crate::result::failure::wording::{self, Host};
 use crate::run::load;
@@ -18,7 +19,7 @@ pub(super) fn file(text: String, directory: &Path) -> Result<String> {
     if !plan["host"].is_null() {
         return Ok(text);
     }
-    rename_verbs(&mut plan);
+    rename_words(&mut plan);
 
     // The run's keys have `N` for the name of its machine. A second check must not put that name back into them.
     let failures = load::verdict(directory).map_or(Vec::new(), |file| file.failures);
@@ -27,8 +28,12 @@ pub(super) fn file(text: String, directory: &Path) -> Result<String> {
     Ok(plan.to_string())
 }
 
-/// The verb `txn` was called `steps`, and `conditional-txn` was then called `txn`.
-pub(super) fn rename_verbs(plan: &mut Value) {
+/// A replay of a run from before cadences stored an empty cadence. The verb `txn` was called `steps`, and `conditional-txn` was
+/// then called `txn`.
+pub(super) fn rename_words(plan: &mut Value) {
+    if plan["cadence"] == "" {
+        set(plan, "cadence", Cadence::Classic);
+    }
     let Some(load) = plan.get_mut("load") else {
         return;
     };

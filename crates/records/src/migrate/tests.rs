@@ -128,7 +128,7 @@ fn a_numbered_experiment_answers_no_question() {
 fn the_verbs_of_transactions_keep_their_meaning() {
     let mut plan = json!({"load": {"verbs": ["read", "txn", "steps"]}});
 
-    super::plan::rename_verbs(&mut plan);
+    super::plan::rename_words(&mut plan);
 
     assert_eq!(
         plan["load"]["verbs"],

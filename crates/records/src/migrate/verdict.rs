@@ -43,7 +43,9 @@ pub(super) fn file(file: &mut Value, directory: &Path) -> Result<()> {
 
     // The migration of the plan reads the verdict, so this must not call it.
     let text = std::fs::read_to_string(directory.join(crate::PLAN)).unwrap_or_default();
-    let plan: Plan = serde_json::from_str(&text).unwrap_or_default();
+    let mut plan = serde_json::from_str(&text).unwrap_or_default();
+    super::plan::rename_words(&mut plan);
+    let plan: Plan = or_default(&plan);
 
     let found = if incidents.is_empty() {
         let failed = checks.iter().filter(|check| check.valid == Valid::No);

@@ -49,7 +49,7 @@ impl CrashCommand {
         if !system.starts_with(PREFIX) {
             return None;
         }
-        let words = shlex::split(system)?;
+        let words = shell_words::split(system).ok()?;
         let words = Vec::from_iter(words.iter().map(String::as_str));
 
         let (setup, rest) = match &words[1..] {

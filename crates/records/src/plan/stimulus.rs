@@ -200,9 +200,8 @@ word_enum! {
     /// Pace of the faults.
     #[derive(Default)]
     pub enum Cadence {
-        /// Up to two faults at a time. A replay of a run from before cadences stored an empty word.
+        /// Up to two faults at a time.
         #[default]
-        #[serde(alias = "")]
         Classic = "classic",
         /// Up to four faults at a time, aimed at leaders, with shorter intervals by default.
         Fast = "fast",

@@ -87,6 +87,9 @@ pub struct CopyRun {
     pub has_only_answers: bool,
     /// Number of writes that it was meant to get after its first reads.
     pub writes: usize,
+    /// Names of the maintenance tasks that it has run between those writes and its restart.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub tasks: Vec<String>,
     /// Its end. The fields about faults and files are empty.
     pub ending: RunEnd,
     /// The assertions that its commands have broken.

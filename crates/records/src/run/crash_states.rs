@@ -79,6 +79,9 @@ pub struct Coverage {
     pub second_crashes: usize,
     /// Number of copies that got writes after their recovery.
     pub loaded_copies: usize,
+    /// Names of the maintenance tasks that some of those copies have run before their restart.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub tasks: BTreeSet<String>,
     /// Number of failed states, also those that only repeat a failure.
     pub failed: usize,
     /// The reasons why some states could not be tested, each as a clause.

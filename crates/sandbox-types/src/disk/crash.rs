@@ -68,7 +68,7 @@ pub enum Fate {
     Kept,
     /// Nothing of its effect is in the files.
     Lost,
-    /// A part of its bytes is in the files, or only the new length.
+    /// A part of its bytes is in the files, or only the new length. After a rename, the file has both names.
     PartlyLost,
     /// A sync that a fault failed with an error.
     Failed,
@@ -220,11 +220,17 @@ impl CrashCall {
         if !self.call.changes_name() {
             return format!("fsync of {}", self.path());
         }
-        let path = self.to.as_ref().unwrap_or(&self.subject);
+        let new_path = self.to.as_ref().filter(|_| !self.has_kept_old_name());
+        let path = new_path.unwrap_or(&self.subject);
         match path.rsplit_once('/') {
             Some((directory, _)) => format!("fsync of the directory {}", directory.escape_debug()),
             None => "fsync of the data directory".into(),
         }
+    }
+
+    /// Returns true for a rename after which the file has both names.
+    fn has_kept_old_name(&self) -> bool {
+        self.call == CallKind::Rename && self.fate == Fate::PartlyLost
     }
 
     /// Returns true if a command has only created its file of output, which acknowledges nothing.
@@ -246,6 +252,9 @@ impl fmt::Display for CrashCall {
             CallKind::Create => write!(f, "the creation of {path}"),
             CallKind::Link => write!(f, "the creation of the hard link {path}"),
             CallKind::Delete => write!(f, "the removal of {path}"),
+            CallKind::Rename if self.has_kept_old_name() => {
+                write!(f, "the removal of {path} by its rename to {to}")
+            }
             CallKind::Rename => write!(f, "the rename of {path} to {to}"),
             CallKind::Exchange => write!(f, "the exchange of {path} and {to}"),
             CallKind::Write | CallKind::MappedWrite => {

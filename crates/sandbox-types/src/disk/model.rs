@@ -1,4 +1,4 @@
-//! The file systems whose power losses a disk can imitate. `disk/model.rs` of the sandbox has their rules.
+//! The file systems whose power losses a disk can imitate. The crate `disk-model` has their rules.
 
 use std::fmt;
 
@@ -92,7 +92,7 @@ pub struct LossFacts {
     pub in_journaled: bool,
     /// True if the model `ext4` allows the loss.
     pub in_ext4: bool,
-    /// True if a page has only some sectors of a write. Btrfs writes a page to a new place, and then refers to that place.
+    /// True if a page has changed in place, but only in part or without its metadata. Btrfs writes a page to a new place, and then refers to that place.
     pub tears_page: bool,
     /// True if a file has the length of an append without its last bytes. XFS and Btrfs store a length after its data.
     pub ends_in_zeros: bool,

@@ -227,14 +227,16 @@ pub fn problem(directory: &Path) -> Option<String> {
 /// Gives a plain user all files that containers have left below `path`, so that they can read and delete the run.
 pub fn tidy(path: &Path) {
     // Ignore errors: the run is over.
-    let _ = lchown(path, Some(0), Some(0));
-    if let Ok(found) = path.symlink_metadata()
-        && found.is_dir()
-    {
-        let _ = fs::set_permissions(
-            path,
-            Permissions::from_mode(found.permissions().mode() | 0o700),
-        );
-        (path.read_dir().into_iter().flatten().flatten()).for_each(|entry| tidy(&entry.path()));
+    let entries = walkdir::WalkDir::new(path).follow_root_links(false);
+    for entry in entries.into_iter().flatten() {
+        let _ = lchown(entry.path(), Some(0), Some(0));
+        if let Ok(found) = entry.metadata()
+            && found.is_dir()
+        {
+            let _ = fs::set_permissions(
+                entry.path(),
+                Permissions::from_mode(found.permissions().mode() | 0o700),
+            );
+        }
     }
 }

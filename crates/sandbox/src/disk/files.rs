@@ -9,14 +9,15 @@ use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::{DirEntryExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock, RwLockWriteGuard};
-use std::time::{Duration, Instant};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::time::Duration;
 
+use disk_model::{PAGE, WHOLE};
 use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
 use nix::fcntl::FallocateFlags;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use recording::{DiskEvent, SyncCall, SyncOutcome};
+use recording::SyncOutcome;
 
 use super::append::finished_writes;
 use super::attributes::hand_over;
@@ -27,11 +28,10 @@ use super::call_log::{self, CallLog, Outcome, Tracer};
 use super::holes;
 use super::lost::Lost;
 use super::maps::Maps;
-use super::model::{DiskModel, Loss};
 use super::names::Names;
 use super::overlay::{self, UPPER, WORK};
 use super::read_back::ReadBack;
-use super::recorded::{Origin, Recorded};
+use super::recorded::Origin;
 use super::replaced::Copies;
 use super::rules::Rules;
 use super::sessions::Sessions;
@@ -39,8 +39,8 @@ use super::shared::Share;
 use super::steps::{DiskCall, Learned};
 use super::trap::{Passage, Trap};
 use super::tree::{Id, Name, ROOT, Tree, kept_beside};
-use super::unsynced::{PAGE, Unsynced, WHOLE};
 use super::values::Values;
+use super::{DiskModel, Loss};
 use crate::util::sync::lock;
 
 /// Time of a sync. A fast drive needs as long, and writes can overlap with it.
@@ -61,7 +61,7 @@ pub(super) struct Open {
     pub(super) id: Id,
     pub(super) file: File,
     /// Inode of that file.
-    inode: u64,
+    pub(super) inode: u64,
     /// Thread that has opened it.
     pub(super) opener: u32,
     pub(super) author: Author,
@@ -70,7 +70,6 @@ pub(super) struct Open {
     pub(super) is_mappable: bool,
     /// The flags of `open(2)`. The program may have changed some since.
     pub(super) first_flags: i32,
-    pub(super) unsynced: Arc<Mutex<Unsynced>>,
     pub(super) cached: Arc<CachedPages>,
     /// Bytes that each thread has written with `O_DSYNC`, and that the kernel is about to sync.
     to_sync: Mutex<HashMap<u32, Range<u64>>>,
@@ -128,12 +127,6 @@ impl Open {
     pub(super) fn synced_by(&self, thread: u32) -> Range<u64> {
         lock(&self.to_sync).remove(&thread).unwrap_or(WHOLE)
     }
-
-    /// Returns the result of a large read if it lies within a hole.
-    pub(super) fn read_hole(&self, offset: u64, length: usize) -> Option<&'static [u8]> {
-        let _unchanging = lock(&self.unsynced);
-        holes::read(&self.file, offset, length)
-    }
 }
 
 /// File of a step.
@@ -157,8 +150,7 @@ pub(super) struct Files {
     mount: PathBuf,
     /// Set when the mount exists.
     pub(super) kernel: OnceLock<Notifier>,
-    /// Shared by the writes under way. All other changes hold the lock of the names, which comes after it.
-    writes: RwLock<()>,
+    /// Each change holds this lock, so the model and the recording get all changes in the same order.
     names: Mutex<Names>,
     pub(super) cache: Cache,
     pub(super) copies: Copies,
@@ -170,8 +162,8 @@ pub(super) struct Files {
     pub(super) rules: Rules,
     /// Kinds of steps so far. `None` while nobody needs them.
     pub(super) learned: Mutex<Option<Learned>>,
-    /// Set while the disk is recorded. The names have a copy, and a write takes this one without their lock.
-    pub(super) recorded: OnceLock<Recorded>,
+    /// The mapped files of all disks in the recording. Set while the disk is recorded.
+    pub(super) maps: OnceLock<Arc<Maps>>,
     /// Set if writes are searched for values.
     pub(super) values: OnceLock<Values>,
     /// Traps by their owners, each with the number that it has for this disk.
@@ -204,7 +196,6 @@ impl Files {
         let tree = Tree::new(root.clone(), opened.metadata()?.ino(), kept_beside(folder));
         Ok(Files {
             names: Mutex::new(Names::new(tree, model)),
-            writes: RwLock::default(),
             cache: Cache::default(),
             copies: Copies::beside(folder),
             folder: opened,
@@ -216,7 +207,7 @@ impl Files {
             msyncs: Mutex::default(),
             rules: Rules::default(),
             learned: Mutex::default(),
-            recorded: OnceLock::new(),
+            maps: OnceLock::new(),
             values: OnceLock::new(),
             traps: Mutex::default(),
             calls: Mutex::default(),
@@ -244,11 +235,7 @@ impl Files {
         only_data: bool,
     ) -> io::Result<()> {
         let mut names = self.names();
-        if names.tree.is_folder(opened.id) {
-            names.sync_folder(opened.id);
-        } else {
-            names.sync_file(opened.id, bytes, only_data)?;
-        }
+        names.sync(opened.id, bytes, only_data)?;
 
         lock(&self.faults_of(opened.author).calls).finish_sync(thread);
         drop(names);
@@ -265,18 +252,24 @@ impl Files {
         only_data: bool,
         outcome: SyncOutcome,
     ) {
-        let mut unsynced = lock(&opened.unsynced);
-        if let Some(recorded) = self.recorded.get() {
-            recorded.sync(Some(opened.inode), bytes.clone(), only_data, outcome);
-        }
-        if outcome == SyncOutcome::Failed {
-            unsynced.fail(bytes);
-        }
+        self.names()
+            .spoil_sync(opened.id, bytes, only_data, outcome);
+    }
+
+    /// Returns the result of a large read if it lies within a hole.
+    pub(super) fn read_hole(
+        &self,
+        opened: &Open,
+        offset: u64,
+        length: usize,
+    ) -> Option<&'static [u8]> {
+        let _unchanging = (length >= holes::LARGE_READ).then(|| lock(&self.names))?;
+        holes::read(&opened.file, offset, length)
     }
 
     /// Returns the mapped files of the recording. `None` unless the disk is recorded.
     pub(super) fn maps(&self) -> Option<&Maps> {
-        self.recorded.get()?.maps.as_deref()
+        self.maps.get().map(Arc::as_ref)
     }
 
     /// Records the pages that programs have changed through memory maps, because they come before the next call.
@@ -304,7 +297,7 @@ impl Files {
     /// Records the attributes that a file has got as a side effect of another call.
     pub(super) fn record_attributes(&self, id: Id) {
         let names = self.names();
-        names.recorded.attributes(&names.tree, id);
+        names.recorded.attributes(&names.tree, id, false);
     }
 
     /// Locks the names of all files.
@@ -315,14 +308,8 @@ impl Files {
     /// Locks them for changes by a container.
     pub(super) fn names_as(&self, author: Author) -> MutexGuard<'_, Names> {
         let mut names = lock(&self.names);
-        names.author = author;
+        names.begin_call(author);
         names
-    }
-
-    /// Waits for the changes under way, and holds all further ones until the locks are dropped.
-    pub(super) fn stop(&self) -> (RwLockWriteGuard<'_, ()>, MutexGuard<'_, Names>) {
-        let writes = self.writes.write().unwrap_or_else(PoisonError::into_inner);
-        (writes, self.names())
     }
 
     pub(super) fn is_shared(&self) -> bool {
@@ -378,28 +365,15 @@ impl Files {
         data: &[u8],
         origin: Origin,
     ) -> io::Result<()> {
-        let _under_way = self.writes.read().unwrap_or_else(PoisonError::into_inner);
+        let mut names = self.names_as(opened.author);
         if self.is_unmounted.load(Relaxed) {
             return Err(io::Error::from_raw_os_error(libc::EIO));
         }
 
-        // On a shared disk the lock keeps the power loss of another container out.
-        let mut names = self.is_shared().then(|| self.names_as(opened.author));
-        if let Some(names) = &mut names {
+        if self.is_shared() {
             names.will_write(opened.id)?;
         }
-
-        // The file's lock gives the recording the same order of writes and syncs.
-        let mut unsynced = lock(&opened.unsynced);
-        let result = unsynced.write(&opened.file, offset, data, Instant::now());
-        match self.recorded.get() {
-            Some(recorded) if result.is_ok() => {
-                recorded.write(&opened.file, opened.inode, offset, data, origin)
-            }
-            Some(recorded) => recorded.lose_track(),
-            None => {}
-        }
-        result
+        names.write(opened, offset, data, origin)
     }
 
     /// Records the volume of a file that a thread opens for writing, if the thread belongs to this node's container.
@@ -557,7 +531,7 @@ impl Files {
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<FileAttr> {
         self.entry(author, |names| {
-            let folder = names.tree.path(name.folder)?;
+            let folder = names.tree.path(name.directory)?;
             // A recording must never have the file with another owner.
             let id = names.make(name, |path| {
                 make(path)?;
@@ -602,7 +576,6 @@ impl Files {
             is_writable: flags & libc::O_ACCMODE != libc::O_RDONLY,
             is_mappable: flags & libc::O_ACCMODE == libc::O_RDWR,
             first_flags: flags,
-            unsynced: names.tree.unsynced(id)?.clone(),
             cached: names.tree.cached(id)?.clone(),
             to_sync: Mutex::default(),
             divided: Mutex::default(),
@@ -668,12 +641,7 @@ impl Files {
     pub(super) fn resize(&self, author: Author, id: Id, length: u64) -> io::Result<()> {
         let mut names = self.names_as(author);
         let file = open_below(&names.tree.path(id)?)?;
-        let unsynced = names.tree.unsynced(id)?.clone();
-
-        names.resize(id, || {
-            lock(&unsynced).resize(&file, length, Instant::now())?;
-            Ok(Some(length))
-        })?;
+        names.resize(id, &file, length)?;
 
         names.tree.cached(id)?.freed(length..u64::MAX);
         Ok(())
@@ -682,26 +650,8 @@ impl Files {
     /// Reserves, zeroes or frees a range, as `fallocate(2)` does.
     pub(super) fn allocate(&self, opened: &Open, mode: i32, range: Range<u64>) -> io::Result<()> {
         let flags = FallocateFlags::from_bits_retain(mode);
-        let zeroes = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_ZERO_RANGE;
-        let mut names = self.names_as(opened.author);
-        let recorded = names.recorded.clone();
-        names.resize(opened.id, || {
-            let mut unsynced = lock(&opened.unsynced);
-            let old_length = opened.file.metadata()?.len();
-            let length = unsynced.allocate(&opened.file, flags, range.clone(), Instant::now())?;
-            if flags.intersects(zeroes) {
-                recorded.punch(
-                    &opened.file,
-                    opened.inode,
-                    range.start..range.end.min(old_length),
-                );
-            }
-            Ok(length)
-        })?;
-        if flags.intersects(zeroes) {
-            names.record_hole(opened.id);
-        }
-        drop(names);
+        self.names_as(opened.author)
+            .allocate(opened, flags, &range)?;
 
         if flags.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
             opened.cached.freed(range);
@@ -717,10 +667,7 @@ impl Files {
             return Ok(entries.clone());
         }
         let (tree, folder) = (&mut self.names().tree, opened.id);
-        let above = tree
-            .names_above(folder)
-            .next()
-            .map_or(folder, |name| name.folder);
+        let above = tree.directories_above(folder).next().unwrap_or(folder);
         let dots = [(folder, "."), (above, "..")];
         let mut entries: Vec<Entry> = dots
             .map(|(id, name)| (tree.inode(id), FileType::Directory, name.into()))
@@ -729,11 +676,11 @@ impl Files {
             let entry = entry?;
             let kind = FileType::from_std(entry.file_type()?).unwrap_or(FileType::RegularFile);
             let name = Name {
-                folder,
-                name: entry.file_name(),
+                directory: folder,
+                name: entry.file_name().into(),
             };
             let id = tree.number(&name, entry.ino(), kind == FileType::Directory);
-            entries.push((id, kind, name.name));
+            entries.push((id, kind, entry.file_name()));
         }
         Ok(listed.insert(Arc::new(entries)).clone())
     }
@@ -745,10 +692,9 @@ impl Files {
 
     /// Returns the paths of all files with unsynced data, and that of the data folder.
     pub(super) fn unsynced_paths(&self, author: Author) -> Vec<PathBuf> {
-        let tree = &self.names().tree;
-        let files = tree.files(author).into_iter();
-        let changed = files.filter(|(_, unsynced)| !lock(unsynced).is_empty());
-        let paths = changed.flat_map(|(id, _)| tree.shown_paths(id));
+        let mut names = self.names_as(author);
+        let files = names.unsynced_files().into_iter();
+        let paths = files.flat_map(|id| names.tree.shown_paths(id));
         paths.chain([PathBuf::new()]).collect()
     }
 
@@ -759,30 +705,7 @@ impl Files {
         is_left_out: impl Fn(&[PathBuf]) -> bool,
         fails: bool,
     ) {
-        let mut names = self.names();
-        for (id, unsynced) in names.tree.files(author) {
-            let mut unsynced = lock(unsynced);
-            if unsynced.is_empty() || !is_left_out(&names.tree.shown_paths(id)) {
-                unsynced.sync(WHOLE);
-            } else if fails {
-                let inode = names.tree.inode_below(id);
-                names
-                    .recorded
-                    .sync(inode, WHOLE, false, SyncOutcome::Failed);
-                unsynced.fail(WHOLE);
-            }
-        }
-
-        // The recording counts a partly faked call as a whole one, which only gives it fewer crash states.
-        names.recorded.push(DiskEvent::Sync {
-            call: SyncCall::Syncfs,
-            file: None,
-            bytes: WHOLE,
-            outcome: SyncOutcome::Done,
-        });
-        if !is_left_out(&[PathBuf::new()]) {
-            names.sync_names();
-        }
+        self.names_as(author).sync_all(is_left_out, fails);
     }
 
     /// Makes everything durable, and then changes the content of the files below with a function.
@@ -814,7 +737,7 @@ impl Files {
     pub(super) fn forget_all(&self) -> io::Result<()> {
         self.close_all(None);
         let top = {
-            let (_no_writes, mut names) = self.stop();
+            let mut names = self.names();
             let top = names.tree.names_in_root();
             names.clear();
             top

@@ -26,12 +26,12 @@ use super::cached_pages::BLOCK;
 use super::caller::Caller;
 use super::files::{Files, LARGEST_WRITE, Open, Subject};
 use super::maps::OWN_FLAG;
+use super::old_bytes;
 use super::recorded::Origin;
 use super::rules::{Call, Fate, Place};
 use super::steps::DiskCall;
 use super::trap::Passage;
 use super::tree::{Id, Name};
-use super::unsynced;
 use crate::util::sync::lock;
 
 /// Asynchronous reads and writes that can be under way at once.
@@ -219,7 +219,7 @@ impl Kernel {
 
         let origin = match thread {
             None => Origin::Map,
-            Some(thread) if self.0.recorded.get().is_some() => opened.origin_of(thread, &bytes),
+            Some(thread) if self.0.maps().is_some() => opened.origin_of(thread, &bytes),
             Some(_) => Origin::NewCall,
         };
         self.0.write(&opened, offset, &data[..length], origin)?;
@@ -316,7 +316,7 @@ fn after(fate: Fate, work: impl FnOnce() + Send + 'static) {
 
 fn named(folder: INodeNo, name: &OsStr) -> Name {
     Name {
-        folder: folder.0,
+        directory: folder.0,
         name: name.into(),
     }
 }
@@ -723,12 +723,16 @@ impl Filesystem for Kernel {
         }
 
         let fate = self.fate_at(opened.author, Call::Read, id.0, Some(bytes));
+        let files = self.0.clone();
         after(fate, move || {
             or_reply!(fate.result(), reply);
-            if let Some(zeros) = opened.read_hole(offset, length as usize) {
+            if let Some(zeros) = files.read_hole(&opened, offset, length as usize) {
                 return reply.data(zeros);
             }
-            let data = or_reply!(unsynced::read(&opened.file, offset, length as usize), reply);
+            let data = or_reply!(
+                old_bytes::read(&opened.file, offset, length as usize),
+                reply
+            );
             reply.data(&data);
         });
     }

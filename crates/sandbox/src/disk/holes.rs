@@ -11,7 +11,7 @@ use rustix::fs::{Advice, SeekFrom, fadvise, seek};
 use rustix::io::Errno;
 
 /// Smallest read for which a search for holes pays.
-const LARGE_READ: usize = 1 << 16;
+pub(super) const LARGE_READ: usize = 1 << 16;
 
 static ZEROS: [u8; 1 << 17] = [0; _];
 
@@ -96,7 +96,7 @@ mod tests {
 
             if let Some(zeros) = read(&file, from, LARGE_READ) {
                 assert!(
-                    super::super::unsynced::read(&file, from, LARGE_READ).unwrap() == zeros,
+                    super::super::old_bytes::read(&file, from, LARGE_READ).unwrap() == zeros,
                     "seed {seed}"
                 );
                 holes += 1;

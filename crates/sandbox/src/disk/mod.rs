@@ -3,14 +3,18 @@
 //! [`Disk::mount`] covers the folder with a FUSE file system. Calls of the node go through it to the same
 //! files below. The mount exists only in the sandbox, so it ends with the run, however that ends.
 //!
-//! A power loss needs no second copy of the data: `unsynced` and `journal` remember what the last syncs
-//! have made durable, and [`Disk::lose_power`] restores that. A [`DiskModel`] has the rules. With [`record`], a disk also
-//! passes its calls on to a recording, from which crash states are built after the run.
+//! A power loss needs no second copy of the data. The crate `disk-model` has the rules and keeps the unsynced changes, each
+//! with the bytes that it has replaced, and [`Disk::lose_power`] restores those. With [`record`], a disk also passes its calls
+//! on to a recording, from which crash states are built after the run.
+//!
+//! The running disk adds these rules to the model:
+//!
+//! - A file that was last written during the node's first start loses all its unsynced data, whatever the [`Loss`].
+//! - If a process is killed during a blocked fsync, that fsync makes nothing durable.
+//! - A call that truncates or zeroes more than 64 MiB is durable at once, because the old bytes would not fit into memory.
 //!
 //! Each disk has its own range of inode numbers, because nodes share their System V IPC, and PostgreSQL takes its key
 //! from the inode of its data directory.
-//!
-//! The disks tear and lose pages of 4 KiB on every machine, so a finding means the same on x86-64 and on aarch64.
 
 mod append;
 mod attributes;
@@ -19,22 +23,23 @@ mod cache;
 mod cached_pages;
 mod call_log;
 mod caller;
+mod data;
 mod files;
 mod filesystem;
 mod holes;
-mod journal;
 mod maps;
-mod model;
 mod names;
+mod old_bytes;
 pub(crate) mod overlay;
+mod power_loss;
 mod ranges;
 mod read_back;
 mod recorded;
 mod replaced;
 mod rules;
-
 mod sessions;
 mod shared;
+mod sparing;
 mod steps;
 mod sync_counts;
 mod syncs;
@@ -42,7 +47,6 @@ mod syncs;
 mod tests;
 mod trap;
 mod tree;
-mod unsynced;
 mod values;
 
 use std::collections::BTreeMap;
@@ -68,10 +72,11 @@ use recorded::Recorded;
 use shared::Share;
 
 pub use call_log::{Callers, LoggedCall, Outcome, StackFrame, WHOLE_DISK};
+pub use disk_model::Severity as Loss;
 pub use lost::{Change, Lost, LostChange};
-pub use model::{DiskModel, Loss};
 pub use patterns::pattern;
 pub use rules::{Call, Rule, Trouble};
+pub use sandbox_types::disk::DiskModel;
 pub use shared::Written;
 pub use steps::{DiskCall, Step, StepKind};
 pub use sync_counts::SyncCounts;
@@ -205,7 +210,7 @@ impl Disk {
     /// Notes that the node is ready for the first time. The files that it has left unsynced stay at risk.
     pub fn end_first_start(&self) {
         self.flush_maps();
-        self.files.names().first_start_ended = Some(Instant::now());
+        self.files.names().end_first_start();
         self.files.read_back.begin();
     }
 
@@ -444,7 +449,7 @@ impl Disk {
         // Ignore an error: the mount ends with the sandbox anyway.
         let _ = umount2(&self.folder, MntFlags::MNT_DETACH);
 
-        let (_no_writes, mut names) = self.files.stop();
+        let mut names = self.files.names();
         names.clear();
         self.files.copies.end();
     }
@@ -475,15 +480,15 @@ pub fn record(
     for disk in disks {
         disk.flush_maps();
     }
-    let mut stopped: Vec<_> = disks.iter().map(|disk| disk.files.stop()).collect();
+    let mut stopped: Vec<_> = disks.iter().map(|disk| disk.files.names()).collect();
     let roots: Vec<&Path> = disks.iter().map(|disk| disk.below()).collect();
     let recorder = begin(&roots)?;
     let maps = Maps::of(&recorder);
 
-    for (number, (disk, (_, names))) in disks.iter().zip(&mut stopped).enumerate() {
+    for (number, (disk, names)) in disks.iter().zip(&mut stopped).enumerate() {
         names.settle();
         names.recorded = Recorded::new(recorder.of_disk(number), maps.clone());
-        disk.files.recorded.get_or_init(|| names.recorded.clone());
+        disk.files.maps.get_or_init(|| maps.clone());
     }
     Ok(recorder)
 }

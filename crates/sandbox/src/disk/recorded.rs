@@ -3,16 +3,18 @@
 use std::fs::{self, File};
 use std::ops::Range;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Instant, SystemTime};
 
+use disk_model::PAGE;
 use recording::{
-    Attributes, Change, DiskEvent, DiskRecorder, End, Position, SyncCall, SyncOutcome, Writer,
+    Attributes, Change, DiskEvent, DiskRecorder, End, FileId, Piece, Position, SyncCall,
+    SyncOutcome, Writer,
 };
 
-use super::journal::Step;
 use super::maps::Maps;
+use super::names::Step;
+use super::old_bytes::read;
 use super::tree::{Id, Name, Tree};
-use super::unsynced::{PAGE, read};
 
 /// The reason for which the kernel sends a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,7 +32,9 @@ pub(super) enum Origin {
 pub(super) struct Recorded {
     recorder: Option<DiskRecorder>,
     /// The mapped files of all disks in the recording.
-    pub(super) maps: Option<Arc<Maps>>,
+    maps: Option<Arc<Maps>>,
+    /// The time of the present call. The model of the running disk gets the same time, so that both decide alike.
+    pub(super) now: Option<Instant>,
 }
 
 impl Recorded {
@@ -38,11 +42,13 @@ impl Recorded {
         Recorded {
             recorder: Some(recorder),
             maps: Some(maps),
+            now: None,
         }
     }
 
     fn writer(&self) -> Option<Writer<'_>> {
-        self.recorder.as_ref().map(DiskRecorder::writer)
+        let recorder = self.recorder.as_ref()?;
+        Some(recorder.writer(self.now.unwrap_or_else(Instant::now)))
     }
 
     pub(super) fn push(&self, event: DiskEvent) -> Option<Position> {
@@ -56,37 +62,42 @@ impl Recorded {
         }
     }
 
-    pub(super) fn write(&self, file: &File, inode: u64, offset: u64, data: &[u8], origin: Origin) {
-        let Some(mut writer) = self.writer().filter(|_| !data.is_empty()) else {
+    pub(super) fn write(&self, file: &File, inode: u64, piece: &Piece<'_>, origin: Origin) {
+        let Some(mut writer) = self.writer() else {
             return;
         };
-        if origin == Origin::SameCall && writer.extend_write(inode, offset, data, modified(file)) {
+        if origin == Origin::SameCall && writer.extend_write(inode, piece, modified(file)) {
             return;
         }
 
-        let is_mapped = origin == Origin::Map;
-        if let Some(change) = writer.written(inode, offset, data, is_mapped) {
+        if let Some(change) = writer.written(inode, piece) {
             writer.push_change(change, modified(file));
         }
-        if let Some(maps) = self.maps.as_ref().filter(|_| is_mapped) {
+        if let Some(maps) = self.maps.as_ref().filter(|_| piece.is_mapped) {
             maps.note_write_back();
         }
     }
 
-    /// Records that the pages of a file's memory maps are recorded from now on.
-    pub(super) fn watch_map(&self, tree: &Tree, id: Id) -> Option<Position> {
+    /// Records an event that names only a file.
+    pub(super) fn note(
+        &self,
+        tree: &Tree,
+        id: Id,
+        event: fn(FileId) -> DiskEvent,
+    ) -> Option<Position> {
         let mut writer = self.writer()?;
         let file = writer.file(tree.inode_below(id)?)?;
-        writer.push(DiskEvent::MapWatched(file))
+        writer.push(event(file))
     }
 
     pub(super) fn punch(&self, file: &File, inode: u64, bytes: Range<u64>) -> Option<Position> {
-        let mut writer = self.writer().filter(|_| !bytes.is_empty())?;
+        let mut writer = self.writer()?;
         let change = Change::Written {
             file: writer.file(inode)?,
             bytes,
             source: None,
             is_mapped: false,
+            fills_hole: false,
         };
         writer.push_change(change, modified(file))
     }
@@ -97,49 +108,35 @@ impl Recorded {
         writer.push_change(Change::Resized { file, length }, modified_in(tree, id))
     }
 
-    /// Records attributes that no power loss takes back.
-    pub(super) fn attributes(&self, tree: &Tree, id: Id) -> Option<Position> {
+    /// Records the present attributes of a file. The file may have had no name when the recording began.
+    pub(super) fn attributes(&self, tree: &Tree, id: Id, can_be_lost: bool) -> Option<Position> {
         let mut writer = self.writer()?;
-        let change = Change::Attributes {
-            file: writer.file(tree.inode_below(id)?)?,
-            attributes: Arc::new(Attributes::read(&tree.path(id).ok()?).ok()?),
-            can_be_lost: false,
-        };
+        let change = attributes_of(&writer, tree, id, can_be_lost)?;
         writer.push(DiskEvent::Change(change))
     }
 
     pub(super) fn sync(
         &self,
-        inode: Option<u64>,
+        tree: &Tree,
+        id: Id,
         bytes: Range<u64>,
         only_data: bool,
         outcome: SyncOutcome,
     ) -> Option<Position> {
         let mut writer = self.writer()?;
+        let recorded = |id| writer.file(tree.inode_below(id)?);
         let event = DiskEvent::Sync {
             call: if only_data {
                 SyncCall::Fdatasync
             } else {
                 SyncCall::Fsync
             },
-            file: Some(writer.file(inode?)?),
+            file: Some(recorded(id)?),
+            directories: tree.directories_above(id).filter_map(recorded).collect(),
             bytes,
             outcome,
         };
         writer.push(event)
-    }
-
-    pub(super) fn sync_range(&self, tree: &Tree, id: Id) -> Option<Position> {
-        let mut writer = self.writer()?;
-        let file = writer.file(tree.inode_below(id)?)?;
-        writer.push(DiskEvent::RangeSynced(file))
-    }
-
-    /// Records that ext4 writes a file before it commits the entry at `before`.
-    pub(super) fn flush(&self, tree: &Tree, id: Id, before: Option<Position>) -> Option<Position> {
-        let mut writer = self.writer()?;
-        let file = writer.file(tree.inode_below(id)?)?;
-        writer.push(DiskEvent::Flushed { file, before })
     }
 
     /// Records a new file, which has no name if it was made with `O_TMPFILE`.
@@ -153,15 +150,8 @@ impl Recorded {
         })
     }
 
-    /// Records any other change of names or attributes.
+    /// Records any other change of names.
     pub(super) fn step(&self, tree: &Tree, step: &Step) -> Option<Position> {
-        if let Step::Changed { .. } = step {
-            // The file may have had no name when the recording began.
-            let mut writer = self.writer()?;
-            let change = change_of(&writer, tree, step)?;
-            return writer.push(DiskEvent::Change(change));
-        }
-
         self.change_names(tree, step.names().last(), |writer| {
             change_of(writer, tree, step)
         })
@@ -179,7 +169,10 @@ impl Recorded {
             writer.end(End::Untracked);
             return None;
         };
-        writer.push_change(change, name.and_then(|name| modified_in(tree, name.folder)))
+        writer.push_change(
+            change,
+            name.and_then(|name| modified_in(tree, name.directory)),
+        )
     }
 
     /// Returns the changes by which a power loss has undone a step.
@@ -188,37 +181,27 @@ impl Recorded {
             return Vec::new();
         };
         let reverse = match step.clone() {
-            Step::Added(file, name) => vec![Step::Removed(file, name)],
-            Step::Removed(file, name) => vec![Step::Added(file, name)],
+            Step::Created(file, name) | Step::Linked(file, name) => vec![Step::Removed(file, name)],
+            Step::Removed(file, name) => vec![Step::Linked(file, name)],
             Step::Renamed {
                 file,
+                is_directory,
                 from,
                 to,
                 replaced,
             } => {
                 let mut steps = vec![Step::Renamed {
                     file,
+                    is_directory,
                     from: to.clone(),
                     to: from,
                     replaced: None,
                 }];
-                steps.extend(replaced.map(|replaced| Step::Added(replaced, to)));
+                steps.extend(replaced.map(|replaced| Step::Linked(replaced, to)));
                 steps
             }
-            exchange @ Step::Exchanged(_) => vec![exchange],
-            Step::Changed {
-                file,
-                before,
-                after,
-            } => {
-                let restored = tree.path(file).and_then(|path| Attributes::read(&path));
-                vec![Step::Changed {
-                    file,
-                    before: after,
-                    after: restored.map_or(before, Arc::new),
-                }]
-            }
-            Step::Resized(_) => Vec::new(),
+            step @ (Step::Exchanged(_) | Step::Attributes(_)) => vec![step],
+            Step::Resized(_) | Step::Flushed(_) => Vec::new(),
         };
         let changes = reverse.iter().map(|step| change_of(&writer, tree, step));
         changes.flatten().collect()
@@ -240,7 +223,7 @@ impl Recorded {
         for offset in pages.iter().map(|page| page * PAGE) {
             match read(file, offset, PAGE as usize) {
                 Ok(data) if data.is_empty() => {}
-                Ok(data) => changes.extend(writer.written(inode, offset, &data, false)),
+                Ok(data) => changes.extend(writer.written(inode, &Piece::plain(offset, &data))),
                 Err(_) => writer.end(End::Untracked),
             }
         }
@@ -260,13 +243,21 @@ fn modified_in(tree: &Tree, id: Id) -> Option<SystemTime> {
 }
 
 fn recorded_name(writer: &Writer<'_>, tree: &Tree, name: &Name) -> Option<recording::Name> {
-    writer.name(tree.inode_below(name.folder)?, &name.name)
+    writer.name(tree.inode_below(name.directory)?, &name.name)
+}
+
+fn attributes_of(writer: &Writer<'_>, tree: &Tree, id: Id, can_be_lost: bool) -> Option<Change> {
+    Some(Change::Attributes {
+        file: writer.file(tree.inode_below(id)?)?,
+        attributes: Arc::new(Attributes::read(&tree.path(id).ok()?).ok()?),
+        can_be_lost,
+    })
 }
 
 fn change_of(writer: &Writer<'_>, tree: &Tree, step: &Step) -> Option<Change> {
-    let file = writer.file(tree.inode_below(step.files().next()?)?)?;
+    let file = writer.file(tree.inode_below(step.subject())?)?;
     Some(match step {
-        Step::Added(_, name) => Change::Linked {
+        Step::Created(_, name) | Step::Linked(_, name) => Change::Linked {
             file,
             name: recorded_name(writer, tree, name)?,
         },
@@ -283,11 +274,7 @@ fn change_of(writer: &Writer<'_>, tree: &Tree, step: &Step) -> Option<Change> {
             one: recorded_name(writer, tree, one)?,
             other: recorded_name(writer, tree, other)?,
         },
-        Step::Changed { after, .. } => Change::Attributes {
-            file,
-            attributes: after.clone(),
-            can_be_lost: true,
-        },
-        Step::Resized(_) => return None,
+        Step::Attributes(id) => attributes_of(writer, tree, *id, true)?,
+        Step::Resized(_) | Step::Flushed(_) => return None,
     })
 }

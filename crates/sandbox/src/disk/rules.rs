@@ -11,8 +11,8 @@ use std::time::Duration;
 use glob::Pattern;
 
 use super::tree::Id;
-use super::unsynced::{PAGE, SECTOR};
 use crate::util::sync::lock;
+use disk_model::{PAGE, SECTOR};
 
 /// Call of a program that a fault can affect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

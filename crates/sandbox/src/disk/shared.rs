@@ -10,16 +10,15 @@
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::Instant;
 use std::{fs, io};
 
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
+use super::Loss;
 use super::authors::Author;
 use super::files::Files;
 use super::lost::Lost;
-use super::model::Loss;
 use super::overlay::top_directory;
 use super::tree::{Id, Name, Tree};
 use crate::util::files::remove;
@@ -124,7 +123,7 @@ impl Share {
         let in_use = self.in_use(&disk, &names.tree);
         names.settle_where(&|path| is_below(path, &in_use));
         let files = names.tree.written_by(self.author);
-        let lost = names.lose_own_changes(loss, &mut StdRng::seed_from_u64(seed), Instant::now());
+        let lost = names.lose_own_changes(loss, &mut StdRng::seed_from_u64(seed));
 
         for file in &files {
             if let Ok(authors) = names.tree.authors_mut(*file) {

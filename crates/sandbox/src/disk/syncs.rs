@@ -10,6 +10,8 @@ use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use recording::DiskEvent;
+
 use super::call_log::{Entry, WHOLE_DISK};
 use super::caller::Caller;
 use super::files::Files;
@@ -93,7 +95,9 @@ impl Syncs {
             .map(|maps| maps.watch(&self.files, thread, descriptor));
         if let Some(Ok(Some(file))) = watched {
             let names = self.files.names();
-            names.recorded.watch_map(&names.tree, file);
+            names
+                .recorded
+                .note(&names.tree, file, DiskEvent::MapWatched);
         }
     }
 
@@ -120,7 +124,9 @@ impl Syncs {
         let file = std::fs::metadata(format!("/proc/{thread}/fd/{descriptor}"));
         if let Ok(file) = file {
             let names = self.files.names();
-            names.recorded.sync_range(&names.tree, file.ino());
+            names
+                .recorded
+                .note(&names.tree, file.ino(), DiskEvent::RangeSynced);
         }
     }
 

@@ -9,8 +9,8 @@ use std::fs::{self, DirBuilder, Metadata};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
 
 use fuser::{FileAttr, INodeNo};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
@@ -18,7 +18,6 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 use super::authors::{Author, Authors};
 use super::cached_pages::CachedPages;
 use super::replaced::beside;
-use super::unsynced::Unsynced;
 
 /// Number of a file or folder. No second file ever gets it.
 pub(super) type Id = u64;
@@ -33,11 +32,7 @@ pub(super) const ROOT: Id = 1;
 const DISK_SPACING: u64 = 1 << 20;
 
 /// Entry of a folder.
-#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(super) struct Name {
-    pub(super) folder: Id,
-    pub(super) name: OsString,
-}
+pub(super) type Name = disk_model::Name<Id>;
 
 /// File or folder that the disk has seen.
 #[derive(Debug, Default)]
@@ -54,7 +49,6 @@ struct Node {
     /// Unsynced changes that refer to it.
     pins: usize,
     authors: Authors,
-    unsynced: Arc<Mutex<Unsynced>>,
     cached: Arc<CachedPages>,
 }
 
@@ -136,7 +130,7 @@ impl Tree {
 
     /// Returns the path of a name below the mount.
     pub(super) fn path_of(&self, name: &Name) -> io::Result<PathBuf> {
-        Ok(self.path(name.folder)?.join(&name.name))
+        Ok(self.path(name.directory)?.join(&*name.name))
     }
 
     fn kept_path(&self, id: Id) -> PathBuf {
@@ -161,19 +155,19 @@ impl Tree {
     /// Returns the name of a folder and of each folder above it, the innermost first.
     pub(super) fn names_above(&self, folder: Id) -> impl Iterator<Item = &Name> {
         let name = |id: Id| self.nodes.get(&id)?.names.first();
-        std::iter::successors(name(folder), move |inner| name(inner.folder))
+        std::iter::successors(name(folder), move |inner| name(inner.directory))
     }
 
     /// Returns the known entries of the data folder itself.
     pub(super) fn names_in_root(&self) -> Vec<OsString> {
         let names = self.nodes.values().flat_map(|node| &node.names);
-        let in_root = names.filter(|name| name.folder == ROOT);
-        in_root.map(|name| name.name.clone()).collect()
+        let in_root = names.filter(|name| name.directory == ROOT);
+        in_root.map(|name| name.name.to_os_string()).collect()
     }
 
-    /// Returns the unsynced changes of a file's content.
-    pub(super) fn unsynced(&self, id: Id) -> io::Result<&Arc<Mutex<Unsynced>>> {
-        Ok(&self.node(id)?.unsynced)
+    /// Returns the directories above a file, the innermost first.
+    pub(super) fn directories_above(&self, file: Id) -> impl Iterator<Item = Id> {
+        self.names_above(file).map(|name| name.directory)
     }
 
     pub(super) fn cached(&self, id: Id) -> io::Result<&Arc<CachedPages>> {
@@ -190,16 +184,10 @@ impl Tree {
         Some(path.strip_prefix(&self.root).ok()?.into())
     }
 
-    /// Returns the files whose changes belong to `author`, in the order in which the disk saw them first.
-    pub(super) fn files(&self, author: Author) -> Vec<(Id, &Mutex<Unsynced>)> {
-        let mut files: Vec<_> = self
-            .nodes
-            .iter()
-            .filter(|(_, node)| node.authors.last == author)
-            .map(|(id, node)| (*id, &*node.unsynced))
-            .collect();
-        files.sort_unstable_by_key(|(id, _)| *id);
-        files
+    /// Returns true if the changes of a file belong to `author`.
+    pub(super) fn belongs_to(&self, id: Id, author: Author) -> bool {
+        self.authors(id)
+            .is_some_and(|authors| authors.last == author)
     }
 
     pub(super) fn is_folder(&self, id: Id) -> bool {
@@ -220,8 +208,10 @@ impl Tree {
 
     /// Returns the files that a container has written last, without folders.
     pub(super) fn written_by(&self, author: Author) -> Vec<Id> {
-        let files = self.files(author).into_iter().map(|(id, _)| id);
-        files.filter(|id| !self.is_folder(*id)).collect()
+        let mut files = Vec::from_iter(self.nodes.keys().copied());
+        files.retain(|id| self.belongs_to(*id, author) && !self.is_folder(*id));
+        files.sort_unstable();
+        files
     }
 
     /// Returns the names of all that a container has created, the innermost first.

@@ -13,8 +13,9 @@ use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use memchr::memmem::Finder;
 
 use super::authors::Author;
+use super::data::Found;
 use super::files::{Files, Open};
-use super::unsynced::{Found, read};
+use super::old_bytes::read;
 use crate::util::sync::lock;
 
 /// Bytes that a value must have. Shorter ones turn up in any file by chance.
@@ -146,7 +147,7 @@ impl Value {
     fn seen(&self, opened: &Arc<Open>, offset: u64) {
         let mut sightings = lock(&self.sightings);
         let is_same = |earlier: &Sighting| {
-            earlier.offset == offset && Arc::ptr_eq(&earlier.opened.unsynced, &opened.unsynced)
+            earlier.offset == offset && Arc::ptr_eq(&earlier.opened.cached, &opened.cached)
         };
 
         if sightings.len() < MOST_SIGHTINGS && !sightings.iter().any(is_same) {
@@ -183,8 +184,8 @@ impl Sighting {
         let opened = &self.opened;
         let mut names = disk.names();
 
-        let known = names.tree.unsynced(opened.id);
-        if !known.is_ok_and(|known| Arc::ptr_eq(known, &opened.unsynced)) {
+        let known = names.tree.cached(opened.id);
+        if !known.is_ok_and(|known| Arc::ptr_eq(known, &opened.cached)) {
             return Durability::Absent;
         }
         let Some(path) = names.tree.shown_paths(opened.id).into_iter().min() else {
@@ -192,8 +193,7 @@ impl Sighting {
         };
 
         let has_durable_name = names.has_durable_name(opened.id);
-        let found = lock(&opened.unsynced).find(&opened.file, self.offset, bytes);
-        match found {
+        match names.find(opened, self.offset, bytes) {
             Ok(Found::OnDisk) if has_durable_name => Durability::Durable(path),
             Ok(Found::OnDisk | Found::InCache) => Durability::Unsynced(path),
             Ok(Found::Nowhere) | Err(_) => Durability::Absent,

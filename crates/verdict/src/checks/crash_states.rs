@@ -215,6 +215,10 @@ fn covered(coverage: &Coverage, states: &str, plan: &Plan) -> Vec<String> {
                 copies => format!("{} copies", count(copies as u64)),
             }
         ));
+        if !coverage.tasks.is_empty() {
+            let tasks = Vec::from_iter(coverage.tasks.iter().map(String::as_str)).join(", ");
+            clauses.push(format!("those copies ran {tasks} before their restart"));
+        }
     }
     clauses.extend(coverage.limits.iter().cloned());
     clauses

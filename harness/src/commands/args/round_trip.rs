@@ -40,7 +40,10 @@ const FAULTS: [&str; 6] = [
 ];
 
 fn parsed(flags: &str) -> RunOptions {
-    let words = shlex::split(flags).unwrap().into_iter().map(OsString::from);
+    let words = shell_words::split(flags)
+        .unwrap()
+        .into_iter()
+        .map(OsString::from);
     read_run(words).unwrap_or_else(|error| panic!("{flags}: {error}"))
 }
 

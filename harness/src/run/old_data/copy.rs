@@ -197,13 +197,14 @@ impl<'a> SharedCopy<'a> {
 
 /// Replaces a text in all small text files below a directory, and a path in its symbolic links. Other files have lengths and checksums.
 pub(in crate::run) fn replace_in_texts(directory: &Path, old: &str, new: &str) -> io::Result<()> {
-    for entry in fs::read_dir(directory)? {
-        let path = entry?.path();
+    for entry in walkdir::WalkDir::new(directory)
+        .min_depth(1)
+        .sort_by_file_name()
+    {
+        let path = entry?.into_path();
         let found = path.symlink_metadata()?;
 
-        if found.is_dir() {
-            replace_in_texts(&path, old, new)?;
-        } else if found.is_symlink() {
+        if found.is_symlink() {
             // An absolute link would lead to the files of the earlier run.
             if let Ok(inside) = fs::read_link(&path)?.strip_prefix(old) {
                 fs::remove_file(&path)?;

@@ -128,6 +128,11 @@ impl Census {
             })?,
             _ => return None,
         };
+
+        // The first bytes of a value name its size, and only the client knows whether this value is a large one.
+        if protocol::padding::large_size(key).is_some() {
+            return None;
+        }
         let stored = protocol::padding::pad(key, value, self.value_size);
         self.values.register(stored.as_bytes())
     }

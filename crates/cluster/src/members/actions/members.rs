@@ -9,7 +9,7 @@
 //! Membership changes need a client with the verb `members`. If `add-member` has `restart.empty`, the answer to
 //! `members` must include `ids`. Ordeal wipes a node only once the node has a new id, so that no voter forgets its log.
 //! If an added node exits before its first answer, Ordeal restarts it and the run continues. A node may also exit once
-//! its removal was requested.
+//! its removal was requested, until a leader has listed the node for ten more seconds.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -253,7 +253,11 @@ impl MemberControl<'_> {
                 standing.is_joining = false;
             }
             if let Some(since) = &mut standing.leaving {
-                if !(is_member && is_settled && self.0.processes().is_running(node)) {
+                // A node that ends may know of its removal before a leader that is cut off does. With whole links, the
+                // leader's list is true, and a node that keeps ending has another reason.
+                let may_know_more =
+                    !self.0.processes().is_running(node) && !self.0.links.unhealthy().is_empty();
+                if !is_member || !is_settled || may_know_more {
                     *since = Instant::now();
                 }
                 standing.leaving = standing

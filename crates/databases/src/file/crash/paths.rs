@@ -150,7 +150,7 @@ impl<'a> Resolver<'a> {
 
     /// Returns the word for this position, and moves on to the next position.
     fn place(&mut self, word: String, position: &mut Position) -> String {
-        let text = shlex::split(&word).unwrap_or_default().concat();
+        let text = shell_words::split(&word).unwrap_or_default().concat();
         let is_assignment = text
             .split_once('=')
             .is_some_and(|(name, _)| !name.contains('/'));

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use protocol::padding;
 use sandbox::process::Pipes;
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout, timeout_at};
@@ -38,6 +39,8 @@ impl Endpoint {
 pub(crate) struct Caller {
     endpoint: Arc<Endpoint>,
     value_size: usize,
+    /// Limit for the few values that are larger than the others.
+    largest_value: usize,
     /// An answer that is late, and the time until which this client waits for it.
     owed: Option<(Promise, Instant)>,
 }
@@ -47,7 +50,16 @@ impl Caller {
         Caller {
             endpoint,
             value_size,
+            largest_value: 0,
             owed: None,
+        }
+    }
+
+    /// Lets some lasting writes have [large values](padding::large_size), up to this size.
+    pub fn with_large_values(self, largest_value: usize) -> Caller {
+        Caller {
+            largest_value,
+            ..self
         }
     }
 
@@ -79,7 +91,9 @@ impl Caller {
     ) -> Result<Value, Silence> {
         // Old data has another size than the workload's values, and both go to one process.
         if hello.features.pads_values {
-            request["value_size"] = json!(self.value_size);
+            let large = request["key"].as_str().and_then(padding::large_size);
+            let large = large.unwrap_or(0).min(self.largest_value);
+            request["value_size"] = json!(self.value_size.max(large));
         }
 
         let mut promise = self

@@ -44,6 +44,7 @@ use cluster::deployment::backups::Archive;
 use cluster::deployment::{BoxFuture, Client, Error, Library as _, Probes as _, Reports};
 use console::exit;
 use records::node::NodeId;
+use records::plan::Plan;
 use records::plan::TimeLimits;
 use records::plan::client_load::ClientLoad;
 use records::run::backups;
@@ -68,6 +69,8 @@ pub struct Cluster {
     hello: Arc<Hello>,
     limits: TimeLimits,
     load: Arc<ClientLoad>,
+    /// Size up to which some values of a library are larger than the load's. 0 if all values have the same size.
+    largest_value: usize,
     /// Roles by the name of their group.
     roles: Arc<Mutex<BTreeMap<String, Roles>>>,
     /// Processes and networks of the nodes. They own this deployment.
@@ -173,9 +176,19 @@ impl Cluster {
         suite: OwnSuite,
         client: Option<ClientProgram>,
         hello: Hello,
-        limits: TimeLimits,
-        load: ClientLoad,
+        plan: &Plan,
     ) -> Result<Cluster, exit::Error> {
+        let limits = plan.limits();
+        let load = plan.stimulus.load.clone();
+
+        // A value above an unknown limit could make a correct library fail.
+        let limit = commands
+            .config
+            .client
+            .max_value_size
+            .or(hello.features.max_value_size);
+        let largest_value = limit.filter(|_| plan.stimulus.crash_states && load.value_size > 0);
+
         let nodes = commands.addresses.nodes();
         let probes: BTreeMap<NodeId, Arc<Probe>> =
             nodes.map(|node| (node, Arc::default())).collect();
@@ -201,6 +214,7 @@ impl Cluster {
             failed_restore: Arc::default(),
             limits,
             load: Arc::new(load),
+            largest_value: largest_value.unwrap_or(0),
             operator: Arc::new(operator),
             commands,
             suite: Arc::new(suite),
@@ -290,7 +304,8 @@ impl Cluster {
             let caller = Caller::new(
                 self.probes[&node].endpoint.clone(),
                 self.value_size(of_harness),
-            );
+            )
+            .with_large_values(self.largest_value);
             let program = Program::in_node(caller, node, timeout).sharing(self.remarks.clone());
             return Connection::Program(Box::new(program));
         }

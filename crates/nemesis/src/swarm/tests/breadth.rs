@@ -187,3 +187,17 @@ fn only_episodes_that_begin_with_a_copy_get_its_settings() {
     }
     assert!(with_copy > 0);
 }
+
+#[test]
+fn an_early_episode_fails_the_calls_of_a_single_node_that_writes_large_values() {
+    let plans = in_a_row(&surveyed(0.3), 12, &long_plan());
+    let fails_calls = |plan: &&Plan| {
+        let mut specs = plan.stimulus.specs.iter();
+        specs.any(|spec| spec.fault == "crash-point" && spec.text("means") == Some("error"))
+    };
+
+    let stimulus = &plans.iter().find(fails_calls).expect("an episode").stimulus;
+    assert_eq!(stimulus.nodes, 1);
+    assert_eq!(stimulus.specs.len(), 1);
+    assert!(stimulus.load.value_size >= crate::swarm::sizes::SMALL);
+}

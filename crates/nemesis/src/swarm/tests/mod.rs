@@ -77,6 +77,7 @@ fn past_basics() -> Swarm {
     plan.stimulus.nemesis = records::faults::BASIC.map(String::from).into();
 
     swarm.effects.begins(&plan, true, 0);
+    swarm.charge(Theme::Errors, &plan, 0);
     swarm
 }
 

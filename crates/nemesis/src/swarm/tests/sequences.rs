@@ -61,7 +61,7 @@ fn half_of_the_time_under_load_tests_crash_states() {
     for seed in 0..200 {
         let mut plan = swarm.plan(seed, &fixture::usual_plan());
         let theme = swarm.recipe(seed, &plan).unwrap().theme;
-        plan.stimulus.crash_states = swarm.is_turn_of_crash_states(&plan);
+        plan.stimulus.crash_states = swarm.is_turn_of_crash_states(None, &plan);
         swarm.begins(theme, &plan, &[]);
         turns.push(plan);
     }

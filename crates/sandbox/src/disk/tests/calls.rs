@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 use rustix::fs::{AtFlags, CWD, FallocateFlags, Mode, OFlags, RenameFlags, XattrFlags};
 
-use crate::disk::unsynced::read;
+use crate::disk::old_bytes::read;
 
 /// Descriptors that the program has.
 const SLOTS: usize = 4;

@@ -4,8 +4,8 @@ mod cached;
 mod calls;
 mod direct;
 mod like_below;
-mod like_real;
 mod power;
+mod real;
 mod recorded;
 mod shared;
 mod spared;
@@ -293,4 +293,20 @@ fn an_open_during_a_write_leaves_no_old_bytes_in_the_cache() {
 
     reader.read_exact_at(&mut page, 0).unwrap();
     assert_eq!(page[0], 1);
+}
+
+#[test]
+fn two_disks_have_no_inode_number_in_common() {
+    let Some((folder, _first)) = mounted() else {
+        return;
+    };
+    fs::create_dir(folder.path().join("n2")).unwrap();
+    let _second = Disk::mount(&folder.path().join("n2"), DiskModel::default()).unwrap();
+
+    let inodes = ["n1", "n1/db", "n2", "n2/db"].map(|name| {
+        let path = folder.path().join(name);
+        fs::create_dir_all(&path).unwrap();
+        fs::metadata(path).unwrap().ino()
+    });
+    assert_eq!(std::collections::BTreeSet::from(inodes).len(), 4);
 }

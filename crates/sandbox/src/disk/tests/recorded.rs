@@ -47,7 +47,7 @@ fn run_random_calls(program: &mut Program, rng: &mut StdRng) {
     }
 }
 
-fn begin(disk: &Disk, directory: &Path, model: DiskModel) -> Arc<Recorder> {
+pub(super) fn begin(disk: &Disk, directory: &Path, model: DiskModel) -> Arc<Recorder> {
     let store = directory.join("recording");
     let begun = record(&[disk], |roots| {
         Recorder::begin(&store, roots, 1, model, Instant::now(), LIMITS)
@@ -73,13 +73,12 @@ fn choice(timeline: &Arc<Timeline>) -> Choice<()> {
     Choice::new(timeline, (), rules, 1, BTreeMap::new())
 }
 
-/// The running disk undoes changes in place, and the recording builds files from its events. So each is the other's oracle.
+/// The running disk undoes changes in place, and the recording builds files from its events. Both must give the model the same calls.
 #[test]
 #[ignore = "takes seconds"]
 fn slow_a_state_that_loses_everything_has_the_files_that_a_real_power_loss_leaves() {
     for seed in 0..seeds(60) {
-        // With ext4 the two can differ, because the recording also keeps overwrites that come before a flush.
-        let model = [DiskModel::Common, DiskModel::Journaled, DiskModel::Posix][seed as usize % 3];
+        let model = DiskModel::ALL[seed as usize % DiskModel::ALL.len()];
         let Some((directory, disk)) = mounted_as(model) else {
             return;
         };
@@ -94,12 +93,7 @@ fn slow_a_state_that_loses_everything_has_the_files_that_a_real_power_loss_leave
         run_random_calls(&mut program, rng);
         program.slots = Default::default();
         disk.lose_power(Loss::Some, seed).unwrap();
-        for _ in 0..80 {
-            let call = Call::draw(rng);
-            if !matches!(call, Call::Allocate(..)) {
-                let _ = program.run(&call);
-            }
-        }
+        run_random_calls(&mut program, rng);
         program.slots = Default::default();
         acknowledge(&recorder);
 

@@ -3,7 +3,7 @@
 //! The model shares nothing with the disk's bookkeeping. The same calls run in a plain folder, and the model keeps a
 //! picture of that after each call. Syncs only say which pictures are too old.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ffi::OsString;
 use std::os::unix::fs::PermissionsExt as _;
 
@@ -69,6 +69,10 @@ struct Oracle {
     synced: HashMap<Tag, usize>,
     /// State in which a call last set the length of a file.
     resized: HashMap<Tag, usize>,
+    /// Files that have lost a name to a rename.
+    replaced: HashSet<Tag>,
+    /// Those among them whose last sync may have had no effect.
+    may_be_ignored: HashSet<Tag>,
 }
 
 impl Oracle {
@@ -88,8 +92,21 @@ impl Oracle {
                     .insert(tag(program.slots[*slot].as_ref().unwrap()), now);
                 return;
             }
+            Call::Rename(..) => {
+                let [before, after] = [now - 1, now].map(|at| &self.pictures[at].names);
+                let overwritten = before.iter().filter(|(name, _)| after.contains_key(name));
+                let replaced = overwritten.filter(|(name, tag)| after[*name] != **tag);
+                self.replaced.extend(replaced.map(|(_, tag)| *tag));
+                return;
+            }
             _ => return,
         };
+        let is_nameless = file.metadata().unwrap().nlink() == 0;
+        if is_nameless && self.replaced.contains(&tag(&file)) && self.model == DiskModel::Common {
+            self.may_be_ignored.insert(tag(&file));
+            return;
+        }
+
         // A sync commits the journal at least up to the change of metadata that it needs.
         let metadata = |picture: &Picture| {
             let names = picture
@@ -149,7 +166,8 @@ impl Oracle {
                 || !versions.is_sorted_by_key(|old| old.len());
             let keeps_nothing =
                 self.model == DiskModel::Posix || self.model != DiskModel::Ext4 && !is_resized;
-            if loss == Loss::All && keeps_nothing && bytes != versions[0] {
+            let is_certain = loss == Loss::All && !self.may_be_ignored.contains(tag);
+            if is_certain && keeps_nothing && bytes != versions[0] {
                 return Err(format!("file {tag} is not as at its last sync"));
             }
             let lengths = || versions.iter().map(|version| version.len());
@@ -194,6 +212,8 @@ fn only_what_the_model_allows_survives_a_power_loss() {
             committed: 0,
             synced: HashMap::new(),
             resized: HashMap::new(),
+            replaced: HashSet::new(),
+            may_be_ignored: HashSet::new(),
         };
         let mut rng = StdRng::seed_from_u64(seed);
         let mut calls = Vec::new();

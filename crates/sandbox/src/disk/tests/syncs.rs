@@ -105,7 +105,7 @@ fn a_sync_of_the_whole_disk_includes_memory_maps_and_obeys_the_rules() {
     disk.lose_power(Loss::All, 1).unwrap();
     assert_eq!(
         [&wal, &table].map(|path| fs::read_to_string(path).unwrap()),
-        ["One", "two"]
+        ["", "two"]
     );
 
     disk.want(1, all(Trouble::Fails(Call::Sync, 0)));

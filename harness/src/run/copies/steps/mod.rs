@@ -2,6 +2,7 @@
 
 mod clients;
 mod start;
+mod tasks;
 
 use std::time::Duration;
 
@@ -61,6 +62,8 @@ struct Progress<'a> {
     supervisor: JoinSet<()>,
     /// `None` until some node serves.
     clients: Option<Clients>,
+    /// Names of the maintenance tasks that have run.
+    tasks: Vec<String>,
     ending: RunEnd,
 }
 
@@ -77,6 +80,7 @@ impl Steps<'_> {
             sample: Sample::of(order.past, plan, order.sample, order.seed),
             supervisor: JoinSet::new(),
             clients: None,
+            tasks: Vec::new(),
             ending: RunEnd::default(),
         };
 
@@ -145,6 +149,7 @@ impl Steps<'_> {
         let run = CopyRun {
             events,
             writes: order.load.map_or(0, |load| load.writes),
+            tasks: so_far.tasks,
             ending,
             broken_assertions: called.broken,
             ..CopyRun::default()
@@ -196,6 +201,7 @@ impl Steps<'_> {
         if !self.may_restart() {
             return Ok(());
         }
+        self.run_tasks(&mut so_far.tasks).await?;
         self.restart().await?;
         if !plan.keeps_writes_through_crash() {
             return Ok(());

@@ -437,6 +437,8 @@ impl<'a> Examination<'a> {
         if load.is_some() {
             self.spent.loads += began.elapsed();
             self.coverage.loaded_copies += 1;
+            let tasks = trial.result.run.iter().flat_map(|run| &run.tasks);
+            self.coverage.tasks.extend(tasks.cloned());
         }
         if load.is_some_and(|load| load.writes > Load::SHORT.writes) {
             self.spent.long_loads += began.elapsed();
