@@ -52,10 +52,15 @@ fn lasting_number(key: &str) -> Option<i64> {
     key.strip_prefix("lasting-")?.parse().ok()
 }
 
-/// Returns the size of a lasting write that tests how a library stores large values. Every eighth write spans a whole page, and
-/// every fourth of those is too long for a length of 16 bits.
+/// Returns the size of a lasting write that tests how a library stores [large values](large_size_of_number).
 pub fn large_size(key: &str) -> Option<usize> {
-    match lasting_number(key)? {
+    large_size_of_number(lasting_number(key)?)
+}
+
+/// Returns the size of the write with this number, if it is a large one. Every eighth write spans a whole page, and every fourth of
+/// those is too long for a length of 16 bits.
+pub fn large_size_of_number(number: i64) -> Option<usize> {
+    match number {
         number if number % 32 == 11 => Some(70_000),
         number if number % 8 == 3 => Some(9000),
         _ => None,

@@ -302,7 +302,9 @@ impl<'a, B: Clone> Spread<'a, B> {
             .any(|bytes| bytes.start < length && length <= bytes.end);
         damage.facts.has_old_blocks = !damage.old_blocks.is_empty();
         damage.facts.in_journaled = true;
-        damage.facts.in_ext4 = self.model == DiskModel::Ext4 || length <= self.limit;
+        // ext4 commits the length of an append whose pages it has failed to write.
+        damage.facts.in_ext4 =
+            self.model == DiskModel::Ext4 || length <= self.limit || damage.has_failed_sync;
         damage
     }
 

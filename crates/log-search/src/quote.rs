@@ -17,6 +17,9 @@ const TRACE_WITHIN: u64 = 4 << 20;
 /// Number of lines after a heading that may belong to its reason.
 const REASON_LINES: usize = 40;
 
+/// The heading under which RabbitMQ explains a failed start.
+const BOOT_FAILED: &str = "BOOT FAILED";
+
 /// Lines whose reason follows on the next lines.
 static HEADING: LazyLock<Regex> = LazyLock::new(|| {
     any(&[
@@ -54,6 +57,11 @@ pub(super) fn at(lines: &mut Lines, folder: &Path) -> Option<(String, String)> {
         (of_traceback(following).unwrap_or(line), None)
     } else if following.next_if(|next| next == TRACEBACK).is_some() {
         (line, of_traceback(following))
+    } else if line != BOOT_FAILED && without_prefix(&line, &line).trim() == BOOT_FAILED {
+        // Chance decides whether the printed or the logged copy comes first, so both must give one quote.
+        let lines = Vec::from_iter([line].into_iter().chain(following.take(REASON_LINES)));
+        let reason = logged_copy(BOOT_FAILED, &lines).and_then(|it| of_heading(BOOT_FAILED, it));
+        (BOOT_FAILED.into(), reason)
     } else if HEADING.is_match(line.as_bytes())
         && !(following.peek()).is_some_and(|next| EXCEPTION.is_match(next.as_bytes()))
     {

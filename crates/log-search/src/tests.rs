@@ -119,6 +119,13 @@ const DEATHS: &[(&str, &str)] = &[
         "BOOT FAILED: Error during startup: {error, {empty_file, \"a.dets\"}},",
     ),
     (
+        "2026-01-02 03:04:05.6+00:00 [error] <0.2.0> BOOT FAILED\n\
+         2026-01-02 03:04:05.6+00:00 [error] <0.2.0> ===========\n2026-01-02 03:04:05.6+00:00 [error] <0.2.0> Error during startup: {error,\n\
+         2026-01-02 03:04:05.6+00:00 [error] <0.2.0>       {empty_file,\n2026-01-02 03:04:05.6+00:00 [error] <0.2.0>        \"a.dets\"}},\n\
+         2026-01-02 03:04:05.6+00:00 [error] <0.2.0>       [{m,init,1,[]}]\nBOOT FAILED\n===========\n",
+        "BOOT FAILED: Error during startup: {error, {empty_file, \"a.dets\"}},",
+    ),
+    (
         "Kernel pid terminated (application_controller) ({start_failure,store,enospc})\n\nCrash dump is being written to: erl_crash.dump...done\n",
         "Kernel pid terminated (application_controller) ({start_failure,store,enospc})",
     ),

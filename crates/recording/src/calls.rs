@@ -323,11 +323,14 @@ impl Description<'_> {
             Change::Written {
                 file,
                 bytes,
+                source,
                 is_mapped,
                 ..
             } => {
                 call.bytes = Some(bytes.clone());
-                let kind = if *is_mapped {
+                let kind = if source.is_none() {
+                    CallKind::PunchHole
+                } else if *is_mapped {
                     CallKind::MappedWrite
                 } else {
                     CallKind::Write

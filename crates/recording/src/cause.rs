@@ -235,7 +235,8 @@ impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
         let first_loss = losses.iter().map(Loss::position).min().unwrap_or(0);
         let earliest = first_loss.max(self.timeline.positions().start);
         let mut events: Vec<Position> = (earliest..self.failed.position).collect();
-        events.retain(|position| self.is_step(*position));
+        let loses_move = losses.iter().any(|loss| self.is_move(loss.position()));
+        events.retain(|position| self.is_step(*position) || loses_move && self.is_sync(*position));
 
         // The state after the last event has the same files and promises as the failed one.
         let Some(last) = events.pop() else {
@@ -277,6 +278,24 @@ impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
             ),
             Body::Mark(_) | Body::Disk { .. } => false,
         }
+    }
+
+    /// A sync of the new directory changes what the loss of a move means: the file then has both names.
+    fn is_move(&self, position: Position) -> bool {
+        matches!(
+            self.timeline.change_at(position),
+            Some(Change::Renamed { from, to, .. }) if from.directory != to.directory
+        )
+    }
+
+    fn is_sync(&self, position: Position) -> bool {
+        matches!(
+            &self.timeline.event(position).body,
+            Body::Disk {
+                event: DiskEvent::Sync { .. },
+                ..
+            }
+        )
     }
 
     fn last_call_before(&self, position: Position) -> Option<Position> {

@@ -173,3 +173,17 @@ fn live_crash_states_that_no_check_judges_leave_the_run_unknown() {
         &["no check could run on a copy"],
     );
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_file_with_both_names_blames_the_old_directory() {
+    let suite = Suite::new("", &[]);
+    suite.script("create", "mkdir todo done; echo job >todo/1");
+    suite.script("verify", "[ ! -e todo/1 ] || [ ! -e done/1 ]");
+
+    suite.script("load", "mv todo/1 done/1; sync done");
+    suite.harness(CRASH, 1, &["an fsync of the directory todo is missing"]);
+
+    suite.script("load", "mv todo/1 done/1; sync todo done");
+    suite.harness(CRASH, 0, &[]);
+}

@@ -75,3 +75,22 @@ fn live_a_short_write_and_a_failed_read_of_the_recovery_must_be_handled() {
     let said = ["read number 1 failed with EIO", "a record is lost"];
     store("takes a failed read for an empty log").harness(&with_errors(), 1, &said);
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_the_entry_for_one_failed_call_excuses_no_other() {
+    let suite = store("repeats a failed sync");
+    suite.write("known.toml", "format = 1\n", 0o644);
+    let command = with_errors().replace("--errors", "--errors --known known.toml");
+    let said = suite.harness(&command, 1, &["line = \"an fsync of log failed with EIO\""]);
+
+    let (_, offered) = said.split_once("[[known]]").unwrap();
+    let (fields, _) = offered.split_once("reason =").unwrap();
+    let known = format!("format = 1\n[[known]]{fields}reason = 'accepted'\n");
+    suite.write("known.toml", &known, 0o644);
+    suite.harness(&command, 0, &["known"]);
+
+    let other = store("ignores short writes");
+    other.write("known.toml", &known, 0o644);
+    other.harness(&command, 1, &["a record is lost"]);
+}

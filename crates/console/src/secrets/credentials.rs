@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use regex::bytes::Regex;
 
-use super::{expression, spellings};
+use super::{expression, placeholders, spellings};
 
 pub(super) const HIDDEN: &str = "******";
 /// Parts of the names of flags, fields and variables whose value may be a credential.
@@ -99,7 +99,7 @@ pub(super) fn in_text(text: &str) -> Vec<Credential> {
     let mut found = after_names(text);
     found.extend(in_places(text).map(|range| Credential {
         name: "password".into(),
-        range,
+        range: before_operator(text, range),
     }));
 
     // A shell replaces `$TOKEN`, unless that is in single quotes.
@@ -109,6 +109,21 @@ pub(super) fn in_text(text: &str) -> Vec<Credential> {
         })
     });
     found
+}
+
+/// Shortens a word of a shell command to its part before an operator, as in `-pSECRET; echo done`.
+fn before_operator(text: &str, range: Range<usize>) -> Range<usize> {
+    static OPERATOR: LazyLock<Regex> = LazyLock::new(|| expression(r"[;|)]|&&"));
+
+    let bytes = text.as_bytes();
+    let is_quoted = matches!(bytes[..range.start].last(), Some(b'\'' | b'"'));
+    let ends_word = bytes.get(range.end).is_none_or(u8::is_ascii_whitespace);
+    match OPERATOR.find(&bytes[range.clone()]) {
+        Some(operator) if operator.start() > 0 && !is_quoted && ends_word && text.contains(' ') => {
+            range.start..range.start + operator.start()
+        }
+        _ => range,
+    }
 }
 
 fn after_names(text: &str) -> Vec<Credential> {
@@ -242,7 +257,10 @@ fn groups(expression: &Regex, text: &str) -> Vec<Range<usize>> {
 pub fn credentials_in(arguments: &[String]) -> Vec<String> {
     let mut values = Vec::new();
     for (argument, found) in arguments.iter().zip(in_arguments(arguments)) {
-        let own = found.into_iter().filter_map(|one| argument.get(one.range));
+        let own = found
+            .into_iter()
+            .filter_map(|credential| argument.get(credential.range))
+            .filter(|value| placeholders::find(value).next().is_none());
         values.extend(own.map(String::from));
     }
     values
@@ -286,6 +304,9 @@ mod tests {
             ("./load|-p§", "oak-4711"),
             ("./load|-p§|5", "HUNTER"),
             ("./load|-u|app|-p|§", "maple"),
+            ("sh|-c|./load -p§; echo done", "Oak4711"),
+            ("sh|-c|mysql -p§&& echo done", "oak&4711"),
+            ("mysql|-p§", "oak;4711"),
             ("DBPASS=§", "oak-4711"),
             ("--api-tokens=§", "oak-4711"),
             ("--hmac-key=§", "oak-4711"),
@@ -298,7 +319,7 @@ mod tests {
             assert_eq!(found, [secret], "{line}");
         }
 
-        let harmless = "--num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b -p8080 -print0 -pthread -u load.py -pretty";
+        let harmless = "--num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b -p8080 -print0 -pthread -u load.py -pretty --token %ORDEAL_SECRET_TOKEN%";
         let arguments = Vec::from_iter(harmless.split(' ').map(String::from));
         assert_eq!(credentials_in(&arguments), [""; 0]);
     }

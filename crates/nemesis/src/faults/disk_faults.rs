@@ -191,6 +191,9 @@ impl OfDisk for Lies {
 /// Time for a program to end after its disk has failed. MongoDB writes a long report first.
 const LAST_WORDS: Duration = Duration::from_secs(2);
 
+/// Time between two looks at the log of such a program.
+const LOOK_AT_LOG: Duration = Duration::from_millis(400);
+
 /// Waits for a node that the fault has hit to end. Without that, an end right after the heal would count as a
 /// failure of the node.
 pub(super) async fn last_words(
@@ -214,9 +217,17 @@ pub(super) async fn until_it_ends(
     let paused = || Duration::from_nanos(cluster.processes().tally(node).stopped_ns);
     let (healed, paused_before) = (Instant::now(), paused());
     let limit = LAST_WORDS + cluster.behaviour().restart_time();
+    let mut next_look = healed + LOOK_AT_LOG;
     while cluster.processes().is_running(node)
         && healed.elapsed() + paused_before < limit + paused()
     {
+        // A node that waits for its operator will not end, and its writes after the restart are worth more than its refusals.
+        if Instant::now() >= next_look {
+            if cluster.diagnosis().needs_restart(node) {
+                break;
+            }
+            next_look += LOOK_AT_LOG;
+        }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use sandbox::disk::{Means, Sprung, Step, Trap};
+use sandbox::disk::{DiskCall, Means, Sprung, Step, Trap};
 
 use super::prelude::*;
 use cluster::sdk::mixed;
@@ -57,16 +57,20 @@ pub(super) fn rare_steps(
 }
 
 /// Returns a choice of steps that gives each kind its error in turn. A kind without an error is taken at once. A kind with more
-/// errors must wait longer, because a kind with fewer errors may still come.
+/// errors must wait longer, because a kind with fewer errors may still come. With `prefers_sync`, other calls wait longer too.
 pub(super) fn least_failed_steps(
     cluster: &Cluster,
     phase: &'static str,
     time: Duration,
+    prefers_sync: bool,
 ) -> impl Fn(&Step) -> bool + use<> {
     let behaviour = cluster.behaviour().clone();
     let began = Instant::now();
     move |step| {
-        let errors = f64::from(behaviour.crashes_at(&format!("{phase}: {}", step.kind)));
+        let mut errors = f64::from(behaviour.crashes_at(&format!("{phase}: {}", step.kind)));
+        if prefers_sync && step.kind.call != DiskCall::Sync {
+            errors += OFTEN;
+        }
         began.elapsed() >= time.mul_f64(LAST_CALL * errors / (errors + OFTEN))
     }
 }

@@ -48,6 +48,9 @@ const TEAR_EVERY: usize = 4;
 /// short run would pass a store that never starts again. The value keeps these turns apart from those of tears and second crashes.
 const FIRST_START_EVERY: usize = 4;
 
+/// One turn in this many goes to a power loss after a failed sync, whatever earlier runs have tested. Each error hits other data.
+const FAILED_SYNC_EVERY: usize = 4;
+
 /// One turn in this many may go to a second crash. Copies bring so many kinds that they would otherwise get half of all turns.
 const SECOND_CRASH_EVERY: usize = 4;
 
@@ -188,6 +191,7 @@ struct Series<T> {
 /// The claim of a series to the next turn, the strongest first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Priority {
+    FailedSync,
     FirstTear,
     FirstStart,
     ByRank,
@@ -405,9 +409,16 @@ impl<T: Clone> Choice<T> {
         let is_turn_of_tear = (self.turns + 1).is_multiple_of(TEAR_EVERY);
         let is_turn_of_copy = self.turns % SECOND_CRASH_EVERY == 1;
         let is_turn_of_first_start = self.turns % FIRST_START_EVERY == 2;
+        let is_turn_of_failed_sync = self.turns.is_multiple_of(FAILED_SYNC_EVERY);
         let number = waiting.min_by_key(|number| {
             let series = &self.series[*number];
             let kind = &self.kinds[series.kind];
+            if is_turn_of_failed_sync
+                && series.survivors == Survivors::Nothing
+                && kind.name.contains(points::AFTER_FAILED_SYNC)
+            {
+                return (Priority::FailedSync, series.rank, kind.rarity);
+            }
             if is_turn_of_tear && series.is_first_tear && self.is_new(*number) {
                 // The most frequent kind comes first, because the file that it writes is usually the log.
                 return (Priority::FirstTear, 0, usize::MAX - kind.rarity);

@@ -25,6 +25,9 @@ const MOST_KINDS: usize = 2000;
 /// Beginning of the kinds of the points during the first start.
 pub(super) const FIRST_START: &str = "first start: ";
 
+/// Part of the name of a reply that comes while pages of a failed sync are only in the cache.
+pub(super) const AFTER_FAILED_SYNC: &str = "with pages of a failed sync";
+
 /// The sort of event that makes a position a crash point.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Occasion {
@@ -252,11 +255,14 @@ impl Search<'_> {
                 let mut files = disk.files().values();
                 steps.last_change > Some(request)
                     && (newest_entry > Some(request)
-                        || files.any(|file| {
-                            file.has_failed_writes() || file.last_position() > Some(request)
-                        }))
+                        || files.any(|file| file.last_position() > Some(request)))
             });
         signs.extend(is_unsynced.then_some("with unsynced changes"));
+
+        let disks = self.model.disks.iter();
+        let mut files = disks.flat_map(|disk| disk.files().values());
+        let has_failed_writes = files.any(|file| file.has_failed_writes());
+        signs.extend(has_failed_writes.then_some(AFTER_FAILED_SYNC));
         signs
     }
 

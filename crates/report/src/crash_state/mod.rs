@@ -1,4 +1,4 @@
-//! A failure that a copy has shown on a crash state. The terminal, the pages and `report.md` tell it in one order: the
+//! A failure that a copy has shown on a crash state. The terminal, the pages and `report.md` describe it in one order: the
 //! simulated crash, what the copy showed, the cause, the last calls, and the command that replays the state.
 
 pub(crate) mod html;
@@ -8,6 +8,7 @@ mod tests;
 
 use std::path::Path;
 
+use sandbox_types::disk::FileSystem;
 use sandbox_types::disk::crash::{CallKind, CrashCall, CrashCause, Fate};
 
 use crate::account;
@@ -141,7 +142,17 @@ fn possible_on(state: &CrashState) -> Option<String> {
     for change in changes {
         common.retain(|file_system| change.file_systems.contains(file_system));
     }
-    (has_cause(state) && !common.is_empty()).then(|| account::words::file_systems(&common))
+    if !has_cause(state) || common.is_empty() {
+        return None;
+    }
+
+    // The search has proved one tear, and has not tried the tears that other file systems leave.
+    let is_torn = matches!(state.cause(), Some(CrashCause::NotAtomic { .. }));
+    let mut words = account::words::file_systems(&common);
+    if is_torn && common.len() < FileSystem::ALL.len() {
+        words += ", and other file systems can tear that write in other ways";
+    }
+    Some(words)
 }
 
 /// Returns true if copies on similar states have proved why the state fails.

@@ -38,8 +38,10 @@ pub enum CallKind {
     Rename,
     /// `renameat2` with `RENAME_EXCHANGE`.
     Exchange,
-    /// A write, or a punched hole.
+    /// A write.
     Write,
+    /// `fallocate` with `FALLOC_FL_PUNCH_HOLE` or `FALLOC_FL_ZERO_RANGE`.
+    PunchHole,
     /// The kernel's write of pages that a program had changed through a memory map.
     MappedWrite,
     /// `ftruncate` or `fallocate`.
@@ -279,6 +281,11 @@ impl fmt::Display for CrashCall {
                     )
                 }
             }
+            CallKind::PunchHole => write!(
+                f,
+                "the fallocate that clears {length} bytes of {path} at offset {}",
+                bytes.start
+            ),
             CallKind::Truncate => write!(f, "the resize of {path} to {} bytes", bytes.start),
             CallKind::SetAttributes => write!(f, "the change of the attributes of {path}"),
             CallKind::Fsync => write!(f, "the fsync of {path}"),

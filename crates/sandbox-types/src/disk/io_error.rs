@@ -40,6 +40,22 @@ pub struct AfterError {
     pub is_final: bool,
 }
 
+impl IoError {
+    /// Describes it with `*` for the numbers and random letters that differ between runs.
+    pub fn to_pattern(&self) -> String {
+        let mut general = self.clone();
+        match &mut general {
+            IoError::Call { path, .. } | IoError::FullDisk { path } => {
+                *path = super::pattern(path.as_ref());
+            }
+            IoError::Read { number } => {
+                return self.to_string().replace(&number.to_string(), "*");
+            }
+        }
+        general.to_string()
+    }
+}
+
 /// Prints `an fsync of log failed with EIO`.
 impl fmt::Display for IoError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

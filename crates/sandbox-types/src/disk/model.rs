@@ -75,6 +75,11 @@ pub enum FileSystem {
     Btrfs,
 }
 
+impl FileSystem {
+    /// The file systems that the default model covers.
+    pub const ALL: [FileSystem; 3] = [FileSystem::Ext4, FileSystem::Xfs, FileSystem::Btrfs];
+}
+
 impl fmt::Display for FileSystem {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
@@ -120,7 +125,7 @@ impl LossFacts {
         let models = self.models(own);
         let in_journaled = models.contains(&DiskModel::Journaled);
 
-        let mut all = vec![FileSystem::Ext4, FileSystem::Xfs, FileSystem::Btrfs];
+        let mut all = FileSystem::ALL.to_vec();
         all.retain(|file_system| match file_system {
             // By default, a commit of ext4 can overtake the data, although its documentation says otherwise.
             FileSystem::Ext4 => {

@@ -61,7 +61,8 @@ impl fmt::Display for Offer<'_> {
         let mut files = BTreeSet::from_iter(needs.files.iter().map(|file| culprits::glob(file)));
         files.remove("*");
 
-        let line = self.replaces.and_then(Entry::line);
+        let errors = words_of_errors(failure);
+        let line = self.replaces.and_then(Entry::line).or(errors.as_deref());
         let is_broad = says_little && files.is_empty() && clues.is_none() && line.is_none();
 
         let sources: Vec<_> = failure
@@ -119,6 +120,17 @@ impl fmt::Display for Offer<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns a `line` with the injected I/O errors, if each occurrence has followed one. A program handles each call in another place,
+/// so the entry for one failed call must not excuse another.
+fn words_of_errors(failure: &Failure) -> Option<String> {
+    let mut all = BTreeSet::new();
+    for detection in failure.direct_detections() {
+        let error = &detection.crash_state.as_ref()?.after_error()?.error;
+        all.insert(regex::escape(&error.to_pattern()).replace(r"\*", ".*"));
+    }
+    (!all.is_empty()).then(|| Vec::from_iter(all).join("|"))
 }
 
 /// Returns a `line` for a silent node. Its key alone says too little.

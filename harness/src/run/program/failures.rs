@@ -216,7 +216,13 @@ impl<'a, 'w> Failures<'a, 'w> {
         }
 
         let began = Instant::now();
-        let (simplest, cause) = self.search_cause(state, &suspect);
+        let (simplest, cause) = match self.search_cause(state, &suspect) {
+            // The same kills have passed without the error.
+            (simplest, CrashCause::Kill) if state.after_error.is_some() => {
+                (simplest, CrashCause::IoError)
+            }
+            found => found,
+        };
         let repeated = self.repeat(state, &simplest.crashed)?;
         self.found.search_time += began.elapsed();
 

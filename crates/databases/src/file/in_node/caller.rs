@@ -55,7 +55,7 @@ impl Caller {
         }
     }
 
-    /// Lets some lasting writes have [large values](padding::large_size), up to this size.
+    /// Lets some writes have [large values](padding::large_size), up to this size.
     pub fn with_large_values(self, largest_value: usize) -> Caller {
         Caller {
             largest_value,
@@ -91,8 +91,8 @@ impl Caller {
     ) -> Result<Value, Silence> {
         // Old data has another size than the workload's values, and both go to one process.
         if hello.features.pads_values {
-            let large = request["key"].as_str().and_then(padding::large_size);
-            let large = large.unwrap_or(0).min(self.largest_value);
+            let large = large_size(&request, hello).unwrap_or(0);
+            let large = large.min(self.largest_value);
             request["value_size"] = json!(self.value_size.max(large));
         }
 
@@ -109,5 +109,14 @@ impl Caller {
                 Err(Silence::Timeout)
             }
         }
+    }
+}
+
+/// A client without the verb `write` gets no lasting writes, so the elements of its sets have the large values.
+fn large_size(request: &Value, hello: &Hello) -> Option<usize> {
+    if request["f"] == "add" && !hello.verbs.iter().any(|verb| verb == "write") {
+        padding::large_size_of_number(request["value"].as_i64()?)
+    } else {
+        padding::large_size(request["key"].as_str()?)
     }
 }

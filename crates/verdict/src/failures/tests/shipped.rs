@@ -219,6 +219,9 @@ const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(
         "exited with 2", "invalid freelist page: N, page type is unknown<N>, in bbolt.(*freelist).read"))
         .damaging("member/snap/db"),
+    bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::Line(
+        "exited with 2", "panic failed to recover v3 backend from snapshot: failed to find database snapshot file", ["find", "open"]))
+        .damaging("member/snap/00000000000000a5.snap.db"),
     bug("etcd", ["3.4.23", "3.5.0"], "membership", Shows::Symptom(Class::NoRecovery, "recovery", "a node does not answer"))
         .after("failed to publish local member to cluster through raft"),
     bug("etcd", ETCD, "sequence", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind"))
@@ -263,6 +266,9 @@ const BUGS: &[Bug] = &[
         Shows::Symptom(Class::NoRecovery, "recovery", "no node could read 2 keys any more"))
         .after("Could not find host matching read preference { mode: \"primary\" } for set shard1"),
 
+    bug("mongodb", ["8.3.7", "9.0.0"], "kill", Shows::FirstStart(
+        "killed by signal 6 (SIGABRT)", "Fatal assertion msgid=N, in mongo::mdb_handle_error_with_startup_suppression")),
+
     bug("mysql-group", ["8.4.2", "9.0.0"], "rejoin", LOSS)
         .after("This member could not reach a majority of the members for more than 5 seconds."),
     bug("mysql-group", ["9.6.0", "9.7.0"], "power-loss", TORN_TRX_SYS).damaging("db/ibdata1"),
@@ -297,6 +303,8 @@ const BUGS: &[Bug] = &[
         EXITED, "BOOT FAILED: Exception during startup: error:{case_clause,{ok,[]}} rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0",
         ["{ok,[]}", "{ok,[a,b]}"]))
         .damaging("db/rabbit@10.77.0.3-feature_flags"),
+    bug("rabbitmq", RABBITMQ, "kill", Shows::FirstStart(
+        EXITED, "BOOT FAILED: {failed_to_start_child,ra_log_ets, {{badmatch, {error, {not_a_dets_file, \"names.dets\"}}},")),
     bug("rabbitmq", RABBITMQ, "disk-full", Shows::Line(
         "", "reason: reached_max_restart_intensity", ["reached_max_restart_intensity", "noproc"]))
         .after("** {{badmatch,{error,enospc}},"),

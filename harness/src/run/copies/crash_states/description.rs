@@ -162,6 +162,7 @@ impl Source {
             CallKind::Rename | CallKind::Exchange => DiskCall::Rename,
             CallKind::Write
             | CallKind::MappedWrite
+            | CallKind::PunchHole
             | CallKind::SetAttributes
             | CallKind::Output => DiskCall::Write,
             CallKind::Truncate => DiskCall::Truncate,
