@@ -159,6 +159,8 @@ pub struct Entry<F, U> {
     pub(crate) directories: Vec<F>,
     /// ext4 writes the new blocks that the step's file had before this position, and only then commits the entry.
     pub(crate) flushes_before: Option<Position>,
+    /// True for a rename whose file was synced afterwards. On Btrfs even `fdatasync` makes that rename durable.
+    pub(crate) is_logged: bool,
 }
 
 impl<F: Copy + Eq + Hash, U> Entry<F, U> {

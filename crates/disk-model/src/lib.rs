@@ -18,7 +18,7 @@
 //! (`fs/btrfs/tree-log.c`):
 //!
 //! - A sync makes only the changes of its own file or directory durable, with the names that lead there and the earlier
-//!   changes of those names.
+//!   changes of those names. After only an `fdatasync`, a rename of that file waits until ext4 and XFS have committed it too.
 //! - After a file has moved to another directory, a sync of only the new directory can leave the file with both names.
 //! - A sync of a file that a rename has replaced does nothing, so the file may come back without the synced data.
 //!

@@ -241,6 +241,7 @@ impl<F: Copy + Ord + Hash, B: Clone, U: Clone> Volatile<F, B, U> {
             last_sync_ns: self.last_sync_ns,
             directories,
             flushes_before: None,
+            is_logged: false,
         }));
     }
 
@@ -269,6 +270,13 @@ impl<F: Copy + Ord + Hash, B: Clone, U: Clone> Volatile<F, B, U> {
         }
         if self.model.syncs_in_order() {
             return self.commit(|entry| Some(entry.at_ns) <= end_ns);
+        }
+
+        if is_common {
+            let renames_it = |entry: &&mut Arc<Entry<F, U>>| matches!(entry.step, Step::Renamed { file: it, .. } if it == file);
+            for entry in self.journal.0.iter_mut().filter(renames_it) {
+                Arc::make_mut(entry).is_logged = true;
+            }
         }
         self.commit_claims(|entry| {
             let is_needed = match entry.step {
@@ -370,6 +378,16 @@ impl<F: Copy + Ord + Hash, B: Clone, U: Clone> Volatile<F, B, U> {
 
     fn commit_claims(&mut self, claim: impl Fn(&Entry<F, U>) -> Claim) -> Committed<F, U> {
         let splits_moves = self.model == DiskModel::Common;
+
+        // No file system can lose a rename that Btrfs has logged, and that ext4 and XFS have committed.
+        let committed_ns = self.committed_ns;
+        let claim = |entry: &Entry<F, U>| {
+            if entry.is_logged && Some(entry.at_ns) <= committed_ns {
+                Claim::Whole
+            } else {
+                claim(entry)
+            }
+        };
         let entries = self.journal.take_with_dependencies(claim, splits_moves);
         self.apply(entries)
     }

@@ -176,8 +176,11 @@ impl Injector for CrashPoint {
         };
         let point = self.clone();
         let is_rare = traps::rare_steps(cluster, self.counted_as(), time, self.seed);
-        // Only a failed sync leaves the cache and the disk different, and few kinds of calls are syncs.
-        let prefers_sync = self.phase == Phase::Running && self.seed.is_multiple_of(2);
+        // Only a failed sync leaves the cache and the disk different, and few kinds of calls are syncs. The first errors of a run
+        // have the most later writes that can build on such a difference.
+        let is_early = fault.id < 2;
+        let prefers_sync =
+            self.phase == Phase::Running && (is_early || self.seed.is_multiple_of(2));
         let has_turn = traps::least_failed_steps(cluster, self.counted_as(), time, prefers_sync);
         let wants = move |step: &Step| match point.means {
             _ if point.is_named() => point.matches(step),

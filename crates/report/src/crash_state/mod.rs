@@ -10,6 +10,7 @@ use std::path::Path;
 
 use sandbox_types::disk::FileSystem;
 use sandbox_types::disk::crash::{CallKind, CrashCall, CrashCause, Fate};
+use sandbox_types::disk::lost::Change;
 
 use crate::account;
 use crate::story::capitalized;
@@ -136,21 +137,23 @@ pub(crate) fn crashes(state: &CrashState) -> String {
 /// Lists the file systems that can lose all changes that the cause needs. `None` if no cause or no file system is known.
 fn possible_on(state: &CrashState) -> Option<String> {
     let losses = state.crashes().flat_map(|crash| crash.lost.values());
-    let mut changes = losses.flat_map(|lost| &lost.files);
+    let changes = Vec::from_iter(losses.flat_map(|lost| &lost.files));
 
-    let mut common = changes.next()?.file_systems.clone();
-    for change in changes {
+    let mut common = changes.first()?.file_systems.clone();
+    for change in &changes {
         common.retain(|file_system| change.file_systems.contains(file_system));
     }
     if !has_cause(state) || common.is_empty() {
         return None;
     }
 
-    // The search has proved one tear, and has not tried the tears that other file systems leave.
-    let is_torn = matches!(state.cause(), Some(CrashCause::NotAtomic { .. }));
+    // The search has proved one loss of data, and has not tried the forms in which other file systems lose the same data.
+    let loses_data = changes
+        .iter()
+        .any(|it| matches!(it.lost, Change::Data { .. }));
     let mut words = account::words::file_systems(&common);
-    if is_torn && common.len() < FileSystem::ALL.len() {
-        words += ", and other file systems can tear that write in other ways";
+    if loses_data && common.len() < FileSystem::ALL.len() {
+        words += ", and other file systems can lose the same data in other ways";
     }
     Some(words)
 }

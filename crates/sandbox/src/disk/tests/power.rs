@@ -154,6 +154,31 @@ fn in_the_common_model_a_sync_of_one_file_leaves_the_name_of_another_unsynced() 
 }
 
 #[test]
+fn in_the_common_model_a_rename_survives_once_each_file_system_has_saved_it() {
+    // Btrfs needs the sync of the renamed file, and ext4 and XFS need the sync of the other file.
+    for (syncs_own, syncs_other) in [(true, false), (false, true), (true, true)] {
+        let Some((_directory, disk)) = mounted_as(DiskModel::Common) else {
+            return;
+        };
+        let file = write(&disk.folder.join("tmp"), "old");
+        disk.settle();
+
+        fs::rename(disk.folder.join("tmp"), disk.folder.join("db")).unwrap();
+        if syncs_own {
+            file.write_all_at(b"new", 0).unwrap();
+            file.sync_data().unwrap();
+        }
+        if syncs_other {
+            write(&disk.folder.join("other"), "x").sync_all().unwrap();
+        }
+        drop(file);
+
+        disk.lose_power(Loss::All, 1).unwrap();
+        assert_eq!(disk.folder.join("db").exists(), syncs_own && syncs_other);
+    }
+}
+
+#[test]
 fn a_change_of_the_mode_needs_a_sync() {
     use std::os::unix::fs::PermissionsExt as _;
 
