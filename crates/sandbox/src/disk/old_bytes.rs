@@ -10,9 +10,12 @@ use disk_model::{PAGE, common, whole_blocks};
 
 use super::holes;
 
-/// Earlier parts of a file, each with its offset, in ascending order. All other bytes were zeros, or behind the end.
+/// An offset, and the bytes from there on.
+type Part = (u64, Vec<u8>);
+
+/// Earlier parts of a file, in ascending order. All other bytes were zeros, or behind the end.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OldBytes(Option<Arc<[(u64, Vec<u8>)]>>);
+pub(super) struct OldBytes(Option<Arc<[Part]>>);
 
 impl OldBytes {
     /// Reads the bytes that a write is about to replace in a file of this length. Also returns true if one of their pages is a

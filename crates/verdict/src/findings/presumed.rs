@@ -5,6 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use sandbox_types::disk::crash::CrashCause;
+
 use crate::failures::{Circumstances, Class, Failure, Needs};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
@@ -34,10 +36,26 @@ pub(super) fn add_power_loss(finding: &Finding, needs: &mut Needs) {
         return;
     }
 
-    needs.faults = power_loss;
+    // The files already imply a power loss. With only that need, the entry would excuse each missing sync of those files.
+    needs.faults = if follows_failed_sync(&failures) {
+        BTreeSet::from([Harm::DiskError.to_string()])
+    } else {
+        power_loss
+    };
     if needs.files.is_empty() {
         needs.files = common_files(&losses);
     }
+}
+
+/// Returns true if a crash state has proved a failed sync to be the cause, and each failure has followed an I/O error.
+fn follows_failed_sync(failures: &[&Failure]) -> bool {
+    let mut runs = failures.iter().map(|failure| &failure.circumstances);
+    let mut causes = runs
+        .clone()
+        .filter_map(|run| run.crash_state.as_ref()?.cause());
+
+    causes.any(|cause| matches!(cause, CrashCause::FailedSync { .. }))
+        && runs.all(|run| run.faults.contains(&Harm::DiskError.to_string()))
 }
 
 /// Returns the faults of a run without the stall that is only the first step of its power losses.

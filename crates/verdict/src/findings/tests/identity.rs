@@ -475,6 +475,31 @@ fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
 }
 
 #[test]
+fn the_entry_for_a_failed_sync_excuses_no_missing_sync_of_the_same_file() {
+    let run = |faults: &[&str]| {
+        let mut record = failed(Class::LostWrite, "");
+        let run = &mut record.failures[0].circumstances;
+        run.faults = faults.iter().map(ToString::to_string).collect();
+        run.damaged_files = vec!["wal".into()];
+        record
+    };
+    let sync = serde_json::json!(
+        {"call": "fsync", "subject": "wal", "times": 1, "before_us": 0, "fate": "failed"}
+    );
+    let recorded = serde_json::json!({"kind": "", "cause": {"kind": "failed-sync", "sync": sync}});
+
+    let mut seen = run(&["disk-error", "kill", "power-loss"]);
+    seen.failures[0].circumstances.crash_state = Some(Box::new(CrashState {
+        recorded: serde_json::from_value(recorded).unwrap(),
+        ..crash_state()
+    }));
+
+    let known = pasted([offered(&Night::default().with([seen.clone()]), 0)]);
+    assert!(known.excuses(&seen.failures));
+    assert!(!known.excuses(&run(&["kill", "power-loss"]).failures));
+}
+
+#[test]
 fn an_entry_names_the_power_loss_and_the_files_that_each_run_has_lost() {
     let run = |class, faults: &[&str], files: &[&str]| {
         let mut record = failed(class, "torn");
