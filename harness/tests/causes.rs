@@ -209,9 +209,10 @@ fn live_crash_points_find_a_file_that_is_renamed_without_a_sync() {
         return left_out("crash points need /dev/fuse");
     }
     // The file is replaced only at a start, and the next step makes it durable. A power loss at a random time misses that.
+    // Some crash points fail a call, so the script must stop at an error.
     let script = |sync: &str| {
         format!(
-            r#"cd {{data}}
+            r#"set -e; cd {{data}}
             if [ -e config ] && ! grep -q whole config; then echo "fatal: config is torn"; exit 1; fi
             echo whole >config.new; {sync}
             mv config.new config; sync .; sync config

@@ -179,7 +179,7 @@ fn live_crash_states_that_no_check_judges_leave_the_run_unknown() {
 fn live_a_file_with_both_names_blames_the_old_directory() {
     let suite = Suite::new("", &[]);
     suite.script("create", "mkdir todo done; echo job >todo/1");
-    suite.script("verify", "[ ! -e todo/1 ] || [ ! -e done/1 ]");
+    suite.script("verify", r#"[ "$(cat todo/* done/* 2>/dev/null)" = job ]"#);
 
     suite.script("load", "mv todo/1 done/1; sync done");
     suite.harness(CRASH, 1, &["an fsync of the directory todo is missing"]);

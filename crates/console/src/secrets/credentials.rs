@@ -50,7 +50,7 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         format!(r"\b(?:mysql|mariadb)(?:admin|dump|sh)?{arguments} '?-p{value}"),
         format!(r"\b(?:mongo|mongosh|cqlsh|sshpass|rabbitmqadmin){arguments} -p *{value}"),
         // Other programs imitate those. They reveal a password by a user before it, or by letters that spell no flag.
-        format!(r#" (?:-u ?|--user(?:name)?[ =])[\w@-]+{arguments} '?-p ?'?([a-zA-Z][^\s"'/=]*)(?:$|[\s"'])"#),
+        r#" (?:-u ?|--user(?:name)?[ =])[\w@-]+(?: [^\n|;&]*?)? '?-p ?'?([a-zA-Z][^\s"'/=]*)(?:$|[\s"'])"#.into(),
         r#"(?:^|[\s"'])-p([a-zA-Z][^\s"'/=]*[A-Z\d!#%*+?@^~][^\s"'/=]+|[A-Z][^\s"'/=]{3,}|\d+[a-zA-Z][^\s"'/=]{2,})(?:$|[\s"'])"#.into(),
         format!(r"\b(?:redis|valkey)-cli{arguments} -a +{value}"),
         format!(r"\b(?:alias set \S+ \S+|add_user) \S+ {value}"),

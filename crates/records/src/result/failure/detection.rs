@@ -200,6 +200,8 @@ impl Detection {
             site: self.site,
             exit: self.exit,
             status: self.status,
+            // The offered entry names the injected error.
+            crash_state: self.crash_state.filter(|it| it.after_error().is_some()),
             ..Detection::default()
         }
     }
