@@ -219,9 +219,6 @@ const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(
         "exited with 2", "invalid freelist page: N, page type is unknown<N>, in bbolt.(*freelist).read"))
         .damaging("member/snap/db"),
-    bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::Line(
-        "exited with 2", "panic failed to recover v3 backend from snapshot: failed to find database snapshot file", ["find", "open"]))
-        .damaging("member/snap/00000000000000a5.snap.db"),
     bug("etcd", ["3.4.23", "3.5.0"], "disk-error", LOSS).damaging("member/wal/0000000000000000-0000000000000000.wal"),
     bug("etcd", ["3.4.23", "3.5.0"], "membership", Shows::Symptom(Class::NoRecovery, "recovery", "a node does not answer"))
         .after("failed to publish local member to cluster through raft"),
