@@ -111,15 +111,17 @@ pub(super) fn in_text(text: &str) -> Vec<Credential> {
     found
 }
 
-/// Shortens a word of a shell command to its part before an operator, as in `-pSECRET; echo done`.
+/// Ends the value of `-p` before an operator of the shell, as in `-pSECRET; echo done`. In a cookie, a semicolon ends no value.
 fn before_operator(text: &str, range: Range<usize>) -> Range<usize> {
     static OPERATOR: LazyLock<Regex> = LazyLock::new(|| expression(r"[;|)]|&&"));
 
     let bytes = text.as_bytes();
-    let is_quoted = matches!(bytes[..range.start].last(), Some(b'\'' | b'"'));
+    let follows_flag = bytes[..range.start].trim_ascii_end().ends_with(b"-p");
     let ends_word = bytes.get(range.end).is_none_or(u8::is_ascii_whitespace);
     match OPERATOR.find(&bytes[range.clone()]) {
-        Some(operator) if operator.start() > 0 && !is_quoted && ends_word && text.contains(' ') => {
+        Some(operator)
+            if operator.start() > 0 && follows_flag && ends_word && text.contains(' ') =>
+        {
             range.start..range.start + operator.start()
         }
         _ => range,
@@ -307,6 +309,7 @@ mod tests {
             ("sh|-c|./load -p§; echo done", "Oak4711"),
             ("sh|-c|mysql -p§&& echo done", "oak&4711"),
             ("mysql|-p§", "oak;4711"),
+            ("curl|-H|Cookie: §", "oak=1; elm=4711"),
             ("DBPASS=§", "oak-4711"),
             ("--api-tokens=§", "oak-4711"),
             ("--hmac-key=§", "oak-4711"),
