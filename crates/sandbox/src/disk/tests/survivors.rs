@@ -71,7 +71,7 @@ struct Oracle {
     resized: HashMap<Tag, usize>,
     /// Files that have lost a name to a rename.
     replaced: HashSet<Tag>,
-    /// Those among them whose last sync may have had no effect.
+    /// The replaced files whose last sync may have had no effect.
     may_be_ignored: HashSet<Tag>,
 }
 

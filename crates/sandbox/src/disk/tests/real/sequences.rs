@@ -25,7 +25,8 @@ fn draw(seed: u64) -> Vec<Call> {
     let mut calls = vec![open(0, "a".into(), 0), open(1, "b".into(), 0)];
     for byte in 2..rng.random_range(5..14) {
         let [one, other] = [(); 2].map(|()| PathBuf::from(NAMES.choose(rng).unwrap()));
-        let (slot, offset) = (rng.random_range(0..2), rng.random_range(0..8) * 1000);
+        let slot = rng.random_range(0..2);
+        let offset = rng.random_range(0..8) * 1000;
         let length = *[20, 1000, 4096].choose(rng).unwrap();
         let write = |slot, offset| Call::Write {
             slot,
