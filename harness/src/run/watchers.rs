@@ -16,7 +16,6 @@ use cluster::os::host_info;
 use cluster::os::scheduling_gaps::{self, Trouble};
 use console::exit::{self, Error};
 use records::Lines;
-use records::plan::TimeLimits;
 use records::run::observation::Observation;
 use stdx::clock::nanos;
 
@@ -36,11 +35,11 @@ impl Watchers {
     pub fn start(
         cluster: &Arc<Cluster>,
         folder: &Path,
-        limits: TimeLimits,
+        status_interval: Duration,
     ) -> Result<Watchers, Error> {
         let messages = Arc::new(Lines::create(folder.join(records::MESSAGES))?);
         Ok(Watchers {
-            of_nodes: (watch_cluster(cluster, limits).into_iter())
+            of_nodes: (watch_cluster(cluster, status_interval).into_iter())
                 .chain([tokio::spawn(actions::tend(cluster.clone()))])
                 .collect(),
             of_messages: tokio::spawn(write_messages(cluster.clone(), messages.clone())),
@@ -82,10 +81,17 @@ async fn write_messages(cluster: Arc<Cluster>, lines: Arc<Lines>) {
     }
 }
 
-fn watch_cluster(cluster: &Arc<Cluster>, limits: TimeLimits) -> Vec<tokio::task::JoinHandle<()>> {
+fn watch_cluster(
+    cluster: &Arc<Cluster>,
+    status_interval: Duration,
+) -> Vec<tokio::task::JoinHandle<()>> {
     let mut watchers = Vec::new();
     for node in cluster.nodes() {
-        watchers.push(tokio::spawn(monitor::ask(cluster.clone(), node, limits)));
+        watchers.push(tokio::spawn(monitor::ask(
+            cluster.clone(),
+            node,
+            status_interval,
+        )));
         watchers.push(tokio::spawn(monitor::read(cluster.clone(), node)));
     }
     watchers.push(tokio::spawn(monitor::trim_logs(cluster.clone())));

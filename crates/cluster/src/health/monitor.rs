@@ -12,8 +12,6 @@ use std::time::Duration;
 use crate::Cluster;
 use crate::os::beat::tick;
 use records::node::NodeId;
-use records::plan::TimeLimits;
-use records::run::observation::ASK_EVERY;
 use records::run::observation::Observation;
 
 /// Interval at which the harness reads new lines of the nodes' logs.
@@ -28,7 +26,7 @@ const EAGERNESS: u32 = 10;
 const SHORTEST_PAUSE: Duration = Duration::from_millis(1);
 
 /// Asks one node for its status until the run ends.
-pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
+pub async fn ask(cluster: Arc<Cluster>, node: NodeId, interval: Duration) {
     loop {
         let began = tokio::time::Instant::now();
         let is_running = cluster.processes().is_running(node);
@@ -52,7 +50,6 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, limits: TimeLimits) {
         cluster.processes().start_due(node).await;
 
         // With a common beat, all nodes share one wake-up, and more of their statuses have the same applied index.
-        let interval = limits.stretched(ASK_EVERY);
         if cluster.addresses().origin().is_some()
             && (!has_answered || !cluster.was_ready.load(Relaxed))
         {

@@ -41,6 +41,9 @@ pub use stimulus::{
 };
 pub use target::Target;
 
+/// The usual interval between two requests for the status of a node.
+const ASK_EVERY: Duration = Duration::from_millis(100);
+
 /// Everything that determines a run. The same plan with the same seed chooses the same operations
 /// and faults.
 ///
@@ -321,6 +324,17 @@ impl Plan {
         let needs_all = |service: &Service| self.promised().of(service).serves_with == Quorum::All;
         let layout = self.layout();
         self.target.replication == Replication::Majority && !layout.services().iter().any(needs_all)
+    }
+
+    /// Returns the interval at which the harness asks each node for its status.
+    pub fn status_interval(&self) -> Duration {
+        // A sequence asks by itself whenever a step waits, and statuses are most of the work of a cluster without load.
+        let factor = if self.stimulus.plays_sequences() {
+            3
+        } else {
+            1
+        };
+        self.limits().stretched(factor * ASK_EVERY)
     }
 
     /// Returns true if one fault with an effect is enough. In a short episode, some faults have no time to act.

@@ -11,9 +11,6 @@ use crate::run::replica::Replica;
 use crate::run::role::NodeRole;
 use stdx::word::word_enum;
 
-/// Interval at which the harness asks each node for its status.
-pub const ASK_EVERY: std::time::Duration = std::time::Duration::from_millis(100);
-
 /// One observation, a line of `observations.jsonl`. `time_ns` is nanoseconds since the run began.
 /// The field `kind` names the variant, as in `rolled-back`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

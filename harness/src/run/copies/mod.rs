@@ -167,7 +167,11 @@ impl<'a> Copies<'a> {
         let directory = self.copier.directory();
         let _layers = images::place_layers(self.options, self.database, &directory)?;
         let copy = self.copier.create(files, order.measures_coverage)?;
-        let _watchers = Watchers::start(&copy.cluster, &directory, self.copier.plan.limits())?;
+        let _watchers = Watchers::start(
+            &copy.cluster,
+            &directory,
+            self.copier.plan.status_interval(),
+        )?;
 
         let steps = Steps {
             testbed: Testbed {

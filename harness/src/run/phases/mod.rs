@@ -109,7 +109,7 @@ impl Phases<'_> {
         self.check_before_start()?;
 
         records::begin(directory, plan)?;
-        let watchers = Watchers::start(cluster, directory, plan.limits())?;
+        let watchers = Watchers::start(cluster, directory, plan.status_interval())?;
         // Dropping this set aborts its task, so that no node is restarted after the run.
         let mut supervisor = JoinSet::new();
         let unrecorded = startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;

@@ -13,7 +13,6 @@ use super::{Evidence, Found, although, from_to};
 use records::result::excuse::Excuse;
 use records::result::liveness::Rule;
 use records::run::cores::Span;
-use records::run::observation::ASK_EVERY;
 use stdx::clock::nanos;
 
 /// Fewest losses of a breach.
@@ -112,14 +111,7 @@ fn losses_of(evidence: &Evidence<'_>, span: &Span, node: &str) -> Vec<Loss> {
 
 /// Returns true if a node let the monitor wait in a time. It may not have been running.
 fn was_late(evidence: &Evidence<'_>, node: &str, time_ns: &Range<u64>) -> bool {
-    let late_ns = nanos(
-        evidence
-            .run
-            .plan
-            .limits()
-            .stretched(ASK_EVERY)
-            .mul_f64(LATE),
-    );
+    let late_ns = nanos(evidence.run.plan.status_interval().mul_f64(LATE));
 
     let statuses = evidence
         .statuses(node, time_ns)

@@ -7,7 +7,6 @@ use std::ops::Range;
 
 use super::Evidence;
 use crate::metrics::pauses::Pauses;
-use records::run::observation::ASK_EVERY;
 use records::run::observation::{self, Observation};
 use stdx::clock::nanos;
 
@@ -39,14 +38,7 @@ pub(super) fn times(evidence: &Evidence<'_>) -> Pauses {
 }
 
 fn are_most_prompt(evidence: &Evidence<'_>, time_ns: &Range<u64>) -> bool {
-    let longest_ns = nanos(
-        evidence
-            .run
-            .plan
-            .limits()
-            .stretched(ASK_EVERY)
-            .mul_f64(PROMPT),
-    );
+    let longest_ns = nanos(evidence.run.plan.status_interval().mul_f64(PROMPT));
     let around_ns = time_ns.start.saturating_sub(longest_ns)..time_ns.end + longest_ns;
 
     let is_prompt = |node: &&&str| {
