@@ -319,13 +319,9 @@ impl Interpreter {
 
     /// Begins the operations that a fault has ordered, whatever the rate is.
     fn dispatch_orders(&mut self, phase: &mut Phase) {
-        while !self.free.is_empty()
-            && let Some(Order { request, answer }) = self.ordered.pop_front()
-        {
-            if answer.is_closed() {
-                continue;
-            }
+        self.ordered.retain(|order| !order.answer.is_closed());
 
+        while let Some(Order { request, answer }) = self.next_order() {
             // Any other worker needs a second client for that node, which may be a new process.
             let node = request.node.map(NodeId);
             let has_client = |worker: &usize| self.workers[*worker].pinned == node;
@@ -341,6 +337,28 @@ impl Interpreter {
                 open.answer = Some(answer);
             }
         }
+    }
+
+    /// Takes the oldest order that may begin now.
+    ///
+    /// A node that is cut off keeps its workers waiting. If it got all workers, no request would reach the other nodes, and
+    /// they would seem to be down. So the last third of the workers goes only to nodes without an open operation.
+    fn next_order(&mut self) -> Option<Order> {
+        if self.free.is_empty() {
+            return None;
+        }
+        if 3 * self.free.len() > self.workers.len() {
+            return self.ordered.pop_front();
+        }
+
+        let open = self
+            .workers
+            .iter()
+            .filter_map(|worker| worker.open.as_ref());
+        let busy = Vec::from_iter(open.map(|open| Some(open.node.0)));
+        let mut orders = self.ordered.iter();
+        let position = orders.position(|order| !busy.contains(&order.request.node))?;
+        self.ordered.remove(position)
     }
 
     /// Begins an operation. `due` is the time at which it should have begun, in an open loop.
