@@ -1,6 +1,7 @@
 //! The tries of `ordeal recall`. Each is a swarm with several episodes at a time, or a series of aimed runs.
 
 use std::collections::VecDeque;
+use std::path::Path;
 use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
@@ -46,6 +47,10 @@ pub(super) enum Goal {
 }
 
 impl Goal {
+    fn is_planted(&self) -> bool {
+        matches!(self, Goal::SeenByClients | Goal::AnyFailure)
+    }
+
     fn is_reached(&self, one: &Try) -> bool {
         let findings = || one.findings.iter();
         match self {
@@ -207,6 +212,17 @@ impl Observer for Search<'_> {
             return Ok(());
         }
 
+        // Such an episode stays on the disk, because its failure is a false alarm or a real bug of the node.
+        if self.goal.is_planted() && is_unrelated(&record, directory) {
+            self.so_far.episodes += 1;
+            stdout::complain(&format!(
+                "{}: {} does not count, because it failed although the bug never acted",
+                name(&self.so_far),
+                directory.display()
+            ));
+            return Ok(());
+        }
+
         let before = self.so_far.findings.len();
         add(&mut self.so_far, job, record, outcome);
         let new = &mut self.so_far.findings[before..];
@@ -215,7 +231,7 @@ impl Observer for Search<'_> {
         }
 
         // Nobody needs the files of nodes with a planted bug later. Those of others may explain an alarm.
-        if matches!(self.goal, Goal::SeenByClients | Goal::AnyFailure) {
+        if self.goal.is_planted() {
             return keep::trim(directory, Keep::Failed);
         }
 
@@ -233,6 +249,19 @@ impl Observer for Search<'_> {
     fn is_satisfied(&self) -> bool {
         self.goal.is_reached(&self.so_far)
     }
+}
+
+/// Returns true if an episode has failed although its planted bug never acted. The nodes that start on a crash state
+/// leave no such note, so their failures always count.
+fn is_unrelated(record: &Record, directory: &Path) -> bool {
+    let mut detections = record
+        .failures
+        .iter()
+        .flat_map(|failure| &failure.detections);
+
+    !record.failures.is_empty()
+        && !recall::has_fired(directory)
+        && detections.all(|detection| detection.check != catalogue::CRASH_STATES.name)
 }
 
 /// Adds what an episode found.
@@ -302,7 +331,7 @@ fn in_words(one: &Try, goal: &Goal) -> String {
     if !one.checks.is_empty() {
         words += &format!("; failed checks: {}", one.checks.join(", "));
     }
-    if matches!(goal, Goal::SeenByClients | Goal::AnyFailure) && !one.fired {
+    if goal.is_planted() && !one.fired {
         words += "; the bug never acted";
     }
 
