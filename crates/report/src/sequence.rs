@@ -20,6 +20,14 @@ pub fn numbered(sentences: Vec<String>) -> Vec<String> {
 /// Says what comes before the list of steps. It has no punctuation at its end.
 fn introduction(played: &PlayedSequence) -> String {
     match played.earlier {
+        0 if played.had_ended => {
+            "The failure showed only after the end of these steps, so they may not be its cause"
+                .into()
+        }
+        earlier if played.had_ended => format!(
+            "The failure showed only after {} had ended, and `shrink` finds those that it needs. The last sequence had these steps",
+            counted(earlier + 1, "sequence")
+        ),
         0 => "These steps led to the failure".into(),
         earlier => format!(
             "These steps led to the failure, after {} on the same cluster",

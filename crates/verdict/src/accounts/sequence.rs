@@ -14,6 +14,13 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
     let begun = Vec::from_iter(begun.filter(|injection| injection.planned_ns[0] <= failed_ns));
     let (last, earlier) = begun.split_last()?;
 
+    // Other checks than those of replies may judge at the end of the run, whenever the cluster has failed.
+    let replied_ns = detection.at_ns.filter(|_| detection.wrong.is_some());
+    let had_ended = last
+        .healed_ns
+        .zip(replied_ns)
+        .is_some_and(|([_, end_ns], replied_ns)| end_ns < replied_ns);
+
     let names = run.names();
     let cast = last.parameters[CAST].as_object().into_iter().flatten();
     let nodes =
@@ -23,6 +30,7 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
         steps: Sequence::of_injection(last)?,
         nodes: nodes.collect(),
         has_leader: observation::has_leader(&run.observations),
+        had_ended,
         earlier: earlier.iter().filter(|earlier| earlier.was_drawn()).count(),
     })
 }

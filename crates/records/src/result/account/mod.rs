@@ -280,6 +280,9 @@ pub struct PlayedSequence {
     pub has_leader: bool,
     /// Number of other sequences that the cluster had played before.
     pub earlier: usize,
+    /// True if the failure showed only after the end of this sequence, which was the last one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub had_ended: bool,
 }
 
 /// A start or an end of a node.

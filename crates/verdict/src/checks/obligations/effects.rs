@@ -5,6 +5,7 @@ use sandbox_types::links::LinkBackend;
 use crate::checks::faults::why_no_effect;
 use console::counts::counted;
 use records::faults::Capability;
+use records::faults::sequence::Sequence;
 use records::faults::{SERVICE, find};
 use records::plan::Plan;
 use records::result::obligations::{Obligation, Shortfall, Subject};
@@ -55,6 +56,10 @@ impl Demand<'_> {
         }
 
         let tries = Vec::from_iter(injections.iter().filter(|tried| tried.fault == self.fault));
+        if let Some(reason) = unplayed_sequence(plan, &tries) {
+            return subject.unmet(Shortfall::Chance, reason);
+        }
+
         let mut there = tries.iter().filter(|tried| self.is_place_of(tried, plan));
         if let Some(effect) = there.find_map(|tried| tried.effect.as_ref()) {
             return subject.met(effect);
@@ -94,6 +99,8 @@ impl Demand<'_> {
         let needs_links = find(self.fault).is_some_and(|fault| fault.needs == Capability::Links);
         if !plan.stimulus.schedule.is_empty() && plan.origin.repeats.is_some() {
             "replay another run, or do a new one"
+        } else if was_injected && plan.stimulus.plays_sequences() {
+            "add a step that is a fault, such as 'cut A'"
         } else if !plan.stimulus.schedule.is_empty() {
             "choose other nodes, links or times in the schedule"
         } else if !was_injected {
@@ -104,6 +111,33 @@ impl Demand<'_> {
             "choose other settings of the fault, or a longer --interval, so that it lasts longer"
         }
     }
+}
+
+/// Names a sequence of a schedule that never had an effect, although another sequence had one. Each is a test of its own.
+fn unplayed_sequence(plan: &Plan, tries: &[&Injection]) -> Option<String> {
+    let effective = tries.iter().filter(|tried| tried.effect.is_some());
+    let played = Vec::from_iter(effective.filter_map(|tried| Sequence::of_injection(tried)));
+    if played.is_empty() {
+        return None;
+    }
+
+    // A replay also has the generated sequences that had no effect in the first run.
+    let written = plan
+        .stimulus
+        .schedule
+        .iter()
+        .filter(|entry| entry.drawn.is_none());
+    let mut sequences = written.filter_map(|entry| Sequence::of_spec(&entry.spec));
+    let unplayed = sequences.find(|sequence| !played.contains(sequence))?;
+
+    let mut own_tries = tries
+        .iter()
+        .filter(|tried| Sequence::of_injection(tried).as_ref() == Some(&unplayed));
+    let why = own_tries.find_map(|tried| why_no_effect(tried));
+    let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
+    Some(format!(
+        "the sequence \"{unplayed}\" never had a measured effect{why}"
+    ))
 }
 
 const NO_FAULT: &str = "too little was done to say anything: no fault acted before the run ended.";
