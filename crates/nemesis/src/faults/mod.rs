@@ -22,6 +22,7 @@ use rand::seq::IndexedRandom as _;
 use cluster::deployment::actions::{Actions, OF_MEMBERS};
 use cluster::health::behaviour::Behaviour;
 use console::closest::no_such;
+use records::faults::sequence::Sequence;
 use records::node::NodeId;
 use records::plan::layout::Layout;
 use records::plan::promises::Promises;
@@ -94,7 +95,7 @@ pub use records::plan::FaultSpec;
 pub use request_point::REQUEST_POINT;
 pub use rot::left_alone;
 pub use scenario::SCENARIO;
-pub use sequence::SEQUENCE;
+pub use sequence::{Crashes, SEQUENCE};
 pub use services::SERVICE;
 pub use settings::Settings;
 pub use spec::{Kind, Parse, Setting, TARGETS, moment};
@@ -260,9 +261,15 @@ pub fn check_name(name: &str, actions: &[&str]) -> Result<(), String> {
     if known.contains(&name) {
         return Ok(());
     }
-    Err(match OF_MEMBERS.contains(&name) {
-        true => format!("{name} is one step of the faults membership and evict: name one of these"),
-        false => no_such("fault", name, &known),
+
+    Err(if OF_MEMBERS.contains(&name) {
+        format!("{name} is one step of the faults membership and evict: name one of these")
+    } else if name.contains(' ') && name.parse::<Sequence>().is_ok() {
+        format!(
+            "'{name}' is a step of a sequence: separate steps with semicolons, as in 'sequence:cut A; write at A'"
+        )
+    } else {
+        no_such("fault", name, &known)
     })
 }
 

@@ -14,6 +14,7 @@ use cluster::deployment::actions;
 use console::closest::no_such;
 use console::exit::{self, Error};
 pub use records::faults::schedule::kinds;
+use records::faults::sequence::STEPS;
 use records::node::NodeId;
 use records::plan::fault_spec::Chosen;
 use records::plan::layout::Layout;
@@ -192,6 +193,12 @@ fn entry(
     };
     let at = take_time("at", Duration::ZERO)?;
     let lasts = take_time("for", row.least_time)?;
+
+    // Other lists name several nodes, which a plus sign separates.
+    if let Some(toml::Value::Array(steps)) = table.get(STEPS).cloned() {
+        let lines = Vec::from_iter(steps.into_iter().map(words));
+        table.insert(STEPS.into(), lines.join("\n").into());
+    }
 
     let set =
         |spec: FaultSpec, (key, value): (String, _)| spec.with(&key, Chosen(words(value), None));

@@ -79,8 +79,10 @@ impl Swarm {
             return false;
         }
 
-        let own_cores = self.cores_for_load() as usize;
-        let has_own_core = going < self.at_once().min(own_cores) && stagger < QUIET_START;
+        // Sequences fill every lull, so the other episodes need no lull while they fit into their share.
+        let in_share = (self.cores_for_load() / self.profile.usual_cores) as usize;
+        let has_own_core =
+            going < self.at_once().min(in_share).min(cores()) && stagger < QUIET_START;
         has_own_core || self.has_lull(going, since, idle_cpus)
     }
 

@@ -149,7 +149,7 @@ impl Swarm {
                 counted(jobs, "episode")
             ),
             None if self.plays_sequences() => format!(
-                "measured {measured}: sequences get half of the CPU time, and other episodes begin while CPUs are idle"
+                "measured {measured}: sequences get about half of the CPU time, and other episodes begin while CPUs are idle"
             ),
             None => format!("measured {measured}: episodes begin while CPUs are idle"),
         }

@@ -73,7 +73,7 @@ pub struct Profile {
     /// Times that episodes took beyond their plan: to start, to recover and to be checked.
     extras_s: Vec<f64>,
     /// Cores that the survey used, with a load of usual size.
-    usual_cores: f64,
+    pub(super) usual_cores: f64,
     /// Cores that the loading of old data keeps busy: about one for each node.
     loading_cores: usize,
     /// Cores that each episode with a usual load has used.

@@ -12,25 +12,28 @@ use rand::rngs::StdRng;
 use super::Swarm;
 use super::episode::whole_millis;
 use super::profile::cores;
-use crate::faults::{KILL, SEQUENCE, record};
+use crate::faults::{Crashes, KILL, SEQUENCE, record};
 use cluster::deployment::recipe::{Load, Theme, one};
 use records::plan::fault_spec::Chosen;
 use records::plan::{FaultSpec, Plan};
 use stdx::median::median;
+use stdx::word::Word as _;
 
 /// Share of the machine's CPU time for sequences.
-const SHARE: f64 = 0.5;
+const SHARE: f64 = 0.55;
 /// Most such episodes for each core. More clusters would mostly make each other miss their timeouts.
 const PER_CORE: usize = 6;
 /// An episode lasts as long as this many failovers, which is enough for about twenty sequences. A start and a verdict cost
 /// as much CPU time as six sequences. But state that a sequence leaves behind can fail a later one, and each new cluster
 /// has other settings.
-const FAILOVERS: u32 = 80;
+const FAILOVERS: u32 = 100;
 /// Limits of that time.
-const SHORTEST: Duration = Duration::from_secs(18);
+const SHORTEST: Duration = Duration::from_secs(26);
 const LONGEST: Duration = Duration::from_secs(60);
 /// An episode of a slow database lasts at least as long as this many starts or failovers.
 const FEWEST_STARTS: u32 = 6;
+/// Time of a restart from which most sequences do without crashes.
+const SLOW_RESTART: Duration = Duration::from_millis(700);
 /// Share of the episodes whose crashes are power losses. The disks that simulate them cost CPU time at each write.
 const POWER_LOSSES: f64 = 0.3;
 /// Clients for each node. Half of them are bound to a node, and a node that is cut off keeps its clients waiting.
@@ -98,11 +101,11 @@ impl Swarm {
 
     /// Returns the number of episodes with sequences that may run side by side.
     pub(super) fn sequences_at_once(&self) -> usize {
-        // Until an episode has ended, a cluster without load counts as half of the survey's cluster.
+        // Until an episode has ended, a cluster without load counts as a third of the survey's cluster.
         let used = median(self.sequences.cores.iter().copied());
-        let used = used.unwrap_or(self.profile.cores_used() / 2.0).max(0.01);
+        let used = used.unwrap_or(self.profile.cores_used() / 3.0).max(0.01);
 
-        let by_cpu = (cores() as f64 * SHARE / used).round() as usize;
+        let by_cpu = (cores() as f64 * SHARE / used).ceil() as usize;
         let by_memory = (self.profile.fit_into_memory() as f64 * SHARE) as usize;
         let most = by_cpu.min(by_memory).min(PER_CORE * cores());
         (most / (self.other_swarms + 1)).max(1)
@@ -133,7 +136,9 @@ impl Swarm {
 
         let mut spec = FaultSpec::plain(SEQUENCE.name).with("failover", Chosen::time(failover));
         if !self.has(&KILL) {
-            spec = spec.with("crashes", Chosen::word("no"));
+            spec = spec.with("crashes", Chosen::word(Crashes::No.word()));
+        } else if self.profile.restart() > SLOW_RESTART {
+            spec = spec.with("crashes", Chosen::word(Crashes::Rare.word()));
         }
         plan.stimulus.set_specs(vec![spec]);
 

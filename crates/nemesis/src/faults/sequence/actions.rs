@@ -60,8 +60,9 @@ impl<'a> Actions<'a> {
         // Neither receiver is needed any more if a send fails.
         let _ = self.started.send(Box::pin(async move {
             let result = run(cluster, played, name, node, targets).await;
-            if result.is_ok() {
-                lock(played).completed.insert(name.into());
+            match &result {
+                Ok(()) => drop(lock(played).completed.insert(name.into())),
+                Err(error) => drop(lock(played).errors.insert(name.into(), error.clone())),
             }
             let _ = end.send(result);
         }));

@@ -11,6 +11,8 @@ use crate::faults::prelude::*;
 
 /// Most reads that wait at one node. Each keeps a client busy, and a node that is cut off answers none.
 const MOST_OPEN_READS: usize = 3;
+/// Most writes of one step that wait for a free client, if their node is cut off.
+const MOST_WAITING_WRITES: u32 = 12;
 /// Most writes that the end of a sequence reads at every node. The final reads of the run cover the others.
 const MOST_READ_BACK: usize = 24;
 /// The error of an operation that has not ended in time.
@@ -67,6 +69,13 @@ impl<'a> Clients<'a> {
             }
         }
         last
+    }
+
+    /// Gives up most of the last `count` writes, if they are many. Writes that no client has begun would otherwise go out
+    /// during later steps.
+    pub(super) fn give_up_flood(&mut self, count: u32) {
+        let kept_until = self.orders.writes().saturating_sub(count) + MOST_WAITING_WRITES;
+        self.open_writes.retain(|write| write.number <= kept_until);
     }
 
     /// Reads the newest acknowledged write at these nodes, because a stale node lacks that write first. Waits for the answers

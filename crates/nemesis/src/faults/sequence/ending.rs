@@ -16,7 +16,7 @@ use super::actions;
 use super::player::Player;
 use crate::faults::prelude::*;
 
-/// Time for which a node may refuse reads if the system file does not say that every node serves, in failovers.
+/// Time for which a node may refuse reads if the node may no longer be a member, in failovers.
 const FOR_OPTIONAL_READS: f64 = 2.0;
 /// Most rounds in which the members are restored, and the nodes then agree.
 const RESTORES: u32 = 4;
@@ -142,7 +142,10 @@ impl Player<'_> {
     async fn read_at_every_node(&self, since: Instant, extra: Duration) -> Result<(), Problem> {
         let cluster = self.stage.cluster;
         let probes = cluster.protocols().probes;
-        let all_must_serve = probes.is_none_or(|probes| probes.reads_everywhere());
+
+        // Every node has answered a read at the start. Only a change of members can excuse a node.
+        let all_must_serve = probes.is_none_or(|probes| probes.reads_everywhere())
+            || !cluster.members().has_unconfirmed_change();
         let optional_until = since + self.stage.unit.mul_f64(FOR_OPTIONAL_READS);
 
         let mut waiting = self.stage.nodes.clone();

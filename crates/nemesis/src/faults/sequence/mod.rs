@@ -27,6 +27,7 @@ use stdx::sync::lock;
 
 use super::prelude::*;
 use super::stage::{self, Props, Stage};
+pub use generator::Crashes;
 use generator::{Generated, Repertoire};
 use player::{Load, Played};
 
@@ -37,7 +38,7 @@ pub const SEQUENCE: Fault = Fault {
     settings: &[
         Setting::new(STEPS, Kind::Steps, "").about("play only this sequence"),
         Setting::new("form", Kind::Words(GENERATED_FORMS), "").about("generate only this kind"),
-        Setting::new("crashes", Kind::Words(&["yes", "no"]), "yes")
+        Setting::new("crashes", Kind::Words(Crashes::WORDS), "yes")
             .about("whether generated steps may crash nodes"),
         stage::FAILOVER,
     ],
@@ -48,6 +49,10 @@ pub const SEQUENCE: Fault = Fault {
     admits,
     ..Fault::of::<PlannedSequence>()
 };
+
+/// The reason why a sequence with blocked links was not played.
+const NO_TRAFFIC: &str =
+    "no message met a blocked link; nodes that advertise their own addresses need --links packets";
 
 const GENERATED_FORMS: &[&str] = Form::WORDS.split_at(Form::Given as usize).0;
 
@@ -89,7 +94,7 @@ fn admits(settings: &Settings, view: &View) -> Result<(), String> {
         Some(_) if form.is_some() => Err("form applies only to generated sequences: drop it, or drop steps".into()),
         Some(sequence) => check(sequence, view),
         None if form == Some(Form::Members)
-            && !Repertoire::of(view, Duration::ZERO, true).changes_members() =>
+            && !Repertoire::of(view, Duration::ZERO, Crashes::Yes).changes_members() =>
         {
             Err("the form members needs a system file with the actions add-member and remove-member".into())
         }
@@ -133,6 +138,11 @@ fn check(sequence: &Sequence, view: &View) -> Result<(), String> {
             || described.is_none_or(|described| described.has_target());
         if needs_target && targets.is_none() {
             return Err(format!("{action} needs a target: write '{step} for B'"));
+        }
+        if !needs_target && targets.is_some() && action != TRANSFER_LEADER {
+            return Err(format!(
+                "{action} has no target: drop the word 'for' and its nodes from '{step}'"
+            ));
         }
     }
     Ok(())
@@ -188,7 +198,8 @@ impl Injector for PlannedSequence {
                 situation: None,
             },
             None => {
-                let repertoire = Repertoire::of(view, failover, settings.text("crashes") == "yes");
+                let crashes = settings.word("crashes").unwrap_or(Crashes::Yes);
+                let repertoire = Repertoire::of(view, failover, crashes);
                 let form = settings.word("form");
                 generator::generate(&repertoire, form, &view.behaviour, &view.drawn_values, rng)
             }
@@ -239,11 +250,20 @@ impl Injector for PlannedSequence {
         let played = std::mem::take(&mut *lock(&self.played));
         self.learn(cluster, &played);
 
+        let traffic = stage::describe_traffic(&links);
+        let blocks_links = self
+            .steps
+            .steps
+            .iter()
+            .any(|step| matches!(step, Step::Block(..)));
+        let missed_links = (blocks_links && traffic.is_empty()).then(|| NO_TRAFFIC.into());
+
         let mut clauses = stage::describe_harms(&cluster.harms_of(fault.id));
-        clauses.extend(stage::describe_traffic(&links));
+        clauses.extend(traffic);
         clauses.extend(played.completed.iter().map(|name| format!("ran {name}")));
 
-        if let Some(gap) = played.gap {
+        // The effect of one step must not hide that another step had none.
+        if let Some(gap) = played.first_gap().or(missed_links) {
             fault.provoked();
             fault.failed(gap);
             return Ok(None);
@@ -261,7 +281,7 @@ impl PlannedSequence {
 
         // A message that has come shows only a lower bound.
         let known = cluster.behaviour().most_messages(&situation);
-        if known.is_some() || played.gap.is_some() {
+        if known.is_some() || played.has_waited_in_vain {
             let most = count.max(known.unwrap_or(0));
             cluster.behaviour().note(|seen| {
                 seen.kinds.messages.insert(situation, most);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Instant;
 
-use cluster::deployment::actions::{OF_MEMBERS, SET_VOTERS, Scope};
+use cluster::deployment::actions::{OF_MEMBERS, SET_VOTERS, Scope, TRANSFER_LEADER};
 use records::faults::sequence::{
     Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step,
 };
@@ -41,8 +41,32 @@ pub(super) struct Played {
     pub(super) undos: Vec<(String, Scope, bool)>,
     /// Number of new messages during the last wait for one.
     pub(super) messages: Option<u32>,
+    /// True if an awaited message never came.
+    pub(super) has_waited_in_vain: bool,
+    /// Names of the actions that went to a node without a fault, and so must succeed at least once.
+    expected: BTreeSet<String>,
+    /// The last error of each action that has failed.
+    pub(super) errors: BTreeMap<String, String>,
     /// Why the sequence has not tested what its steps say.
-    pub(super) gap: Option<String>,
+    gap: Option<String>,
+}
+
+impl Played {
+    /// Returns the reason why the sequence has not tested what its steps say. `None` if it has tested that.
+    pub(super) fn first_gap(&self) -> Option<String> {
+        let failed = self
+            .expected
+            .difference(&self.completed)
+            .next()
+            .map(|name| {
+                let error = self
+                    .errors
+                    .get(name)
+                    .map_or("it has not ended", String::as_str);
+                format!("{name} failed at a node with a majority: {error}")
+            });
+        self.gap.clone().or(failed)
+    }
 }
 
 /// The operations of the clients during a sequence.
@@ -184,6 +208,9 @@ impl<'a> Player<'a> {
                 let deadline = self.deadline(&[node], is_hurried);
                 // The history has the answers.
                 let _ = self.clients.write(node, *count, deadline).await;
+                if self.cast.is_hindered(node) {
+                    self.clients.give_up_flood(*count);
+                }
             }
             Step::Run {
                 action,
@@ -317,6 +344,15 @@ impl<'a> Player<'a> {
     ) {
         let nodes = self.cast.nodes(nodes);
         let targets = targets.map_or_else(Vec::new, |roles| self.cast.nodes(roles));
+
+        // A task needs no other node than a majority. But the next step may be meant to interrupt the task.
+        let is_task =
+            action != TRANSFER_LEADER && !OF_MEMBERS.contains(&action) && targets.is_empty();
+        let is_served = self.cast.has_clean_majority()
+            && nodes.iter().any(|node| !self.cast.is_hindered(*node));
+        if is_task && is_served && !is_hurried {
+            lock(self.played).expected.insert(action.into());
+        }
 
         // Under a fault, a refusal may be the very thing that the sequence tests.
         let has_no_fault = self.stage.cluster.harms_of(self.stage.fault.id).is_empty();

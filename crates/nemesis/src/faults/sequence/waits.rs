@@ -168,6 +168,7 @@ impl Player<'_> {
             self.cast.assign(to, NodeId(link.to));
         } else {
             watch.release();
+            lock(self.played).has_waited_in_vain = true;
             self.note_gap(format!(
                 "message {number} from {from} to {to} never came, only {counted}"
             ));

@@ -14,10 +14,8 @@ pub(super) const A: Role = Role::Named(Letter::A);
 
 /// Highest number of a message. An election alone can take half of that.
 const LAST_MESSAGE: u32 = 12;
-/// Number of messages that nearly every situation has.
-const FIRST_MESSAGES: u32 = 3;
 /// Share of the waits for a later message than a situation is known to have. Such a wait is often in vain.
-const FURTHER: f64 = 0.1;
+const FURTHER: f64 = 0.06;
 /// Numbers of writes in a burst. One log is then longer than another by more than a few entries.
 const BURST: Range<u32> = 4..13;
 /// Numbers of writes in a flood. It fills the windows of replication, and makes a database take a snapshot by itself.
@@ -27,6 +25,8 @@ const FLOOD: Range<u32> = 30..130;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Absence {
     Isolated,
+    /// They are isolated by resets, so the other nodes notice that at once.
+    Disconnected,
     /// They can only send, or only receive.
     OneWay,
     /// One link of one of them is blocked.
@@ -54,6 +54,8 @@ pub(super) struct Draft<'a> {
     pub(super) situation: Option<String>,
     /// [`A`] until another node may lead.
     pub(super) leader: Role,
+    /// True if this sequence may crash nodes.
+    may_crash: bool,
     /// Number of the letters in use.
     letters: u8,
     absent: Option<(Vec<Role>, Absence)>,
@@ -66,6 +68,7 @@ impl<'a> Draft<'a> {
         rng: &'a mut StdRng,
     ) -> Draft<'a> {
         Draft {
+            may_crash: rng.random_bool(repertoire.crashes.share()),
             repertoire,
             earlier,
             rng,
@@ -135,9 +138,9 @@ impl<'a> Draft<'a> {
     pub(super) fn absence(&mut self, ways: &[(Absence, u32)]) -> Absence {
         let mut ways = ways.to_vec();
         ways.retain(|(way, _)| match way {
-            Absence::Crashed => self.repertoire.may_crash,
+            Absence::Crashed => self.may_crash,
             Absence::Paused => self.repertoire.may_pause,
-            Absence::Isolated | Absence::OneWay | Absence::OneLink => true,
+            Absence::Isolated | Absence::Disconnected | Absence::OneWay | Absence::OneLink => true,
         });
         self.pick(&ways)
     }
@@ -147,6 +150,7 @@ impl<'a> Draft<'a> {
         let roles = Roles::These(victims.clone());
         let step = match absence {
             Absence::Isolated => Step::Block(self.means(), Links::Around(roles)),
+            Absence::Disconnected => Step::Block(Means::Reset, Links::Around(roles)),
             Absence::OneWay => {
                 // A reset would end both directions of a connection.
                 let means = self.pick(&[(Means::Cut, 2), (Means::Hold, 1)]);
@@ -199,7 +203,9 @@ impl<'a> Draft<'a> {
             Roles::These(roles)
         };
         Some(match absence {
-            Absence::Isolated | Absence::OneWay | Absence::OneLink => Step::Heal,
+            Absence::Isolated | Absence::Disconnected | Absence::OneWay | Absence::OneLink => {
+                Step::Heal
+            }
             Absence::Crashed => Step::Process(Control::Start, roles),
             Absence::Paused => Step::Process(Control::Resume, roles),
         })
@@ -239,14 +245,17 @@ impl<'a> Draft<'a> {
         };
         let situation = format!("{situation} {direction}");
 
+        // A wait in vain counts all messages of the situation, so a slow database needs only one such wait to learn them.
         let known = self.earlier.most_messages(&situation);
-        let sure = known.unwrap_or(FIRST_MESSAGES).clamp(1, LAST_MESSAGE - 1);
-        let numbers = match known {
-            _ if !self.chance(FURTHER) => 1..=sure,
-            Some(_) => sure + 1..=sure + 1,
-            None => sure + 1..=LAST_MESSAGE,
+        let numbers = match known.map(|most| most.clamp(1, LAST_MESSAGE - 1)) {
+            None => 1..=LAST_MESSAGE,
+            Some(most) if self.chance(FURTHER) => most + 1..=LAST_MESSAGE,
+            Some(most) => 1..=most,
         };
-        let number = self.rng.random_range(numbers);
+
+        // The known number is the highest so far, and many plays of the situation have fewer messages.
+        let number = self.rng.random_range(numbers.clone());
+        let number = number.min(self.rng.random_range(numbers));
 
         self.situation = Some(situation);
         self.wait_for(Event::Message { number, from, to });
@@ -283,7 +292,7 @@ impl<'a> Draft<'a> {
             Happening::Task => !self.repertoire.tasks.is_empty(),
             Happening::Transfer => self.repertoire.can_transfer,
             Happening::MemberChange => self.repertoire.changes_members(),
-            Happening::Restart => self.repertoire.may_crash,
+            Happening::Restart => self.may_crash,
         }
     }
 

@@ -20,7 +20,7 @@ const ABSENCES: [(Absence, u32); 5] = [
 /// The ways after which the other nodes must serve.
 const CLEAN_ABSENCES: [(Absence, u32); 2] = [(Absence::Isolated, 3), (Absence::Crashed, 1)];
 /// The ways for a node that the others should miss at once.
-const SUDDEN_ABSENCES: [(Absence, u32); 2] = [(Absence::Isolated, 1), (Absence::Crashed, 2)];
+const SUDDEN_ABSENCES: [(Absence, u32); 2] = [(Absence::Disconnected, 1), (Absence::Crashed, 1)];
 
 /// Events at the majority.
 const AT_MAJORITY: [(Happening, u32); 4] = [

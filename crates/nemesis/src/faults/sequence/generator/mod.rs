@@ -15,6 +15,7 @@ use cluster::deployment::backups::BACKUP;
 use cluster::health::behaviour::Behaviour;
 use records::faults::sequence::{Control, Form, Roles, Sequence, Step};
 use records::plan::MaxDown;
+use stdx::word::word_enum;
 
 use crate::faults::prelude::*;
 use draft::Draft;
@@ -33,12 +34,35 @@ const DRAWS: usize = 8;
 /// Longer sequences must come soon too, because there are more short ones than a night can play.
 const SHORT_UNTIL: [usize; 3] = [50, 150, 400];
 
+word_enum! {
+    /// The values of the setting `crashes`.
+    pub enum Crashes {
+        /// Any sequence may crash nodes.
+        Yes = "yes",
+        /// Only some sequences may, because a start costs more than a whole sequence without crashes.
+        Rare = "rare",
+        /// No sequence crashes a node.
+        No = "no",
+    }
+}
+
+impl Crashes {
+    /// Returns the share of the sequences that may crash nodes.
+    fn share(self) -> f64 {
+        match self {
+            Crashes::Yes => 1.0,
+            Crashes::Rare => 0.25,
+            Crashes::No => 0.0,
+        }
+    }
+}
+
 /// The steps that a database allows.
 #[derive(Clone, Debug)]
 pub(super) struct Repertoire {
     nodes: u8,
     failover: Duration,
-    may_crash: bool,
+    crashes: Crashes,
     may_pause: bool,
     /// Most nodes that may be down at a time.
     most_down: usize,
@@ -65,7 +89,7 @@ pub(super) struct Generated {
 }
 
 impl Repertoire {
-    pub(super) fn of(view: &View, failover: Duration, may_crash: bool) -> Repertoire {
+    pub(super) fn of(view: &View, failover: Duration, crashes: Crashes) -> Repertoire {
         let is_allowed = |name: &str| !view.promises.are_void_under(name);
         let has = |name: &str| is_allowed(name) && super::has_action(view, name);
 
@@ -88,7 +112,11 @@ impl Repertoire {
         Repertoire {
             nodes: u8::try_from(view.nodes.len()).unwrap_or(u8::MAX),
             failover,
-            may_crash: may_crash && is_allowed(facts::KILL.name),
+            crashes: if is_allowed(facts::KILL.name) {
+                crashes
+            } else {
+                Crashes::No
+            },
             may_pause: is_allowed(facts::PAUSE.name),
             most_down: match view.most_down {
                 MaxDown::Nodes(most) => most.into(),

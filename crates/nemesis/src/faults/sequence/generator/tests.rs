@@ -23,7 +23,7 @@ fn view(nodes: u16, actions: &str) -> View {
 
 /// Generates sequences one after another, and remembers each as played.
 fn many(view: &View, count: usize) -> Vec<Generated> {
-    let repertoire = Repertoire::of(view, Duration::from_millis(300), true);
+    let repertoire = Repertoire::of(view, Duration::from_millis(300), Crashes::Yes);
     let earlier = Behaviour::default();
     let mut rng = StdRng::seed_from_u64(1);
 
@@ -101,13 +101,13 @@ fn short_and_untried_sequences_come_first() {
 }
 
 #[test]
-fn a_sequence_waits_for_hardly_more_messages_than_its_situation_has() {
+fn a_sequence_rarely_waits_for_more_messages_than_its_situation_has() {
     let view = view(3, ACTIONS);
-    let repertoire = Repertoire::of(&view, Duration::from_millis(300), true);
+    let repertoire = Repertoire::of(&view, Duration::from_millis(300), Crashes::Yes);
     let earlier = Behaviour::default();
     let mut rng = StdRng::seed_from_u64(1);
 
-    let mut numbers = BTreeSet::new();
+    let mut numbers = Vec::new();
     for _ in 0..500 {
         let generated = generate(&repertoire, Some(Form::Message), &earlier, &[], &mut rng);
         let situation = generated.situation.unwrap();
@@ -123,8 +123,42 @@ fn a_sequence_waits_for_hardly_more_messages_than_its_situation_has() {
             .into_iter()
             .rfind(Step::waits_for_message);
         if is_known && let Some(Step::Wait(Event::Message { number, .. })) = last_wait {
-            numbers.insert(number);
+            numbers.push(number);
         }
     }
-    assert_eq!(numbers, [1, 2, 3].into());
+
+    let further = numbers.iter().filter(|number| **number > 2).count();
+    assert!((1..numbers.len() / 6).contains(&further), "{further}");
+    assert!(numbers.contains(&1) && numbers.contains(&2));
+}
+
+#[test]
+fn a_situation_without_a_known_number_of_messages_is_interrupted_at_late_messages_too() {
+    let all = many(&view(3, ACTIONS), 500);
+
+    let mut numbers = Vec::new();
+    for step in all.iter().flat_map(|generated| &generated.sequence.steps) {
+        if let Step::Wait(Event::Message { number, .. }) = step {
+            numbers.push(*number);
+        }
+    }
+    let late = numbers.iter().filter(|number| **number > 4).count();
+    assert!(3 * late > numbers.len(), "{late} of {}", numbers.len());
+}
+
+#[test]
+fn with_rare_crashes_most_sequences_start_no_node() {
+    let crashing = |crashes| {
+        let repertoire = Repertoire::of(&view(3, ACTIONS), Duration::from_millis(300), crashes);
+        let earlier = Behaviour::default();
+        let mut rng = StdRng::seed_from_u64(1);
+
+        let all = (0..500).map(|_| [generate(&repertoire, None, &earlier, &[], &mut rng)]);
+        all.filter(|generated| kinds_of_steps(generated).contains(&"kill"))
+            .count()
+    };
+
+    let rare = crashing(Crashes::Rare);
+    assert!(rare > 0 && 2 * rare < crashing(Crashes::Yes));
+    assert_eq!(crashing(Crashes::No), 0);
 }
