@@ -175,8 +175,8 @@ pub struct RunArgs {
     #[arg(long, default_value = "1", value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 10_000), hide_short_help = true, help_heading = RUNS)]
     pub repeat: u32,
     /// How network faults are injected: proxies (TCP proxies between the nodes), packets (a virtual switch, which works
-    /// with any database but needs the sandbox) or none [default: packets for a system file if the sandbox works;
-    /// otherwise proxies].
+    /// with any database but needs the sandbox) or none [default: cluster.links of the system file; without that field,
+    /// packets for a system file if the sandbox works; otherwise proxies].
     #[arg(long, value_name = "WHAT", hide_short_help = true, help_heading = RUNS)]
     pub links: Option<String>,
     /// Whether to run the nodes in private Linux namespaces (the sandbox), which disk faults and --links packets need:
