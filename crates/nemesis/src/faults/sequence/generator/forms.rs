@@ -38,7 +38,7 @@ const AT_OLD_LEADER: [(Happening, u32); 3] = [
 
 /// The steps of a protocol that a fault can interrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Situation {
+pub(super) enum Situation {
     /// A node that lags returns, and the majority needs it at once.
     Rejoin,
     /// The nodes elect a successor for an absent leader.
@@ -70,11 +70,23 @@ enum Hit {
 }
 
 impl Draft<'_> {
-    pub(super) fn of_form(mut self, form: Form) -> Generated {
+    /// Picks a step of the protocol for the form [`Form::Message`].
+    pub(super) fn pick_situation(mut self) -> Situation {
+        let mut situations = SITUATIONS.to_vec();
+        situations.retain(|(situation, _)| match situation {
+            Situation::Of(happening) => {
+                self.can(*happening) && !self.is_silent(&format!("{situation:?}"))
+            }
+            _ => true,
+        });
+        self.pick(&situations)
+    }
+
+    pub(super) fn of_form(mut self, form: Form, situation: Situation) -> Generated {
         match form {
             Form::Absence | Form::Given => self.absences(0),
             Form::Members => self.absences(8),
-            Form::Message => self.interruption(),
+            Form::Message => self.interruption(situation),
             Form::Random => self.walk(),
         }
 
@@ -176,16 +188,7 @@ impl Draft<'_> {
     }
 
     /// A fault hits one end of a message within a step of the protocol.
-    fn interruption(&mut self) {
-        let mut situations = SITUATIONS.to_vec();
-        situations.retain(|(situation, _)| match situation {
-            Situation::Of(happening) => {
-                self.can(*happening) && !self.is_silent(&format!("{situation:?}"))
-            }
-            _ => true,
-        });
-        let situation = self.pick(&situations);
-
+    fn interruption(&mut self, situation: Situation) {
         // Some bugs need an unusual log. These events leave the leader in place.
         if self.chance(0.2) {
             self.happen(A, &[(Happening::Writes, 1), (Happening::Task, 2)]);

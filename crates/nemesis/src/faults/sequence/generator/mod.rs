@@ -109,19 +109,21 @@ impl Repertoire {
         let mut member_changes = vec![DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS];
         member_changes.retain(|name| has(name) && is_allowed(facts::MEMBERSHIP.name));
 
+        let most_down = match view.most_down {
+            MaxDown::Nodes(most) => most.into(),
+            MaxDown::Minority | MaxDown::All => usize::MAX,
+        };
+
         Repertoire {
             nodes: u8::try_from(view.nodes.len()).unwrap_or(u8::MAX),
             failover,
-            crashes: if is_allowed(facts::KILL.name) {
+            crashes: if is_allowed(facts::KILL.name) && most_down > 0 {
                 crashes
             } else {
                 Crashes::No
             },
             may_pause: is_allowed(facts::PAUSE.name),
-            most_down: match view.most_down {
-                MaxDown::Nodes(most) => most.into(),
-                MaxDown::Minority | MaxDown::All => usize::MAX,
-            },
+            most_down,
             can_transfer: has(TRANSFER_LEADER),
             member_changes,
             tasks,
@@ -167,6 +169,9 @@ pub(super) fn generate(
     forms.retain(|(form, _)| *form != Form::Members || repertoire.changes_members());
     let form = form.unwrap_or_else(|| weighted(&forms, rng));
 
+    // All candidates share the situation. Otherwise the situations that need few steps would crowd out the others.
+    let situation = Draft::new(repertoire, earlier, rng).pick_situation();
+
     let played = earlier.played();
     let wanted = 1 + SHORT_UNTIL.iter().filter(|until| played < **until).count();
     let is_tried = |generated: &Generated| earlier.has_played(generated.sequence.digest());
@@ -174,7 +179,7 @@ pub(super) fn generate(
     let mut candidates = Vec::new();
     let mut untried = 0;
     while untried < wanted && candidates.len() < DRAWS {
-        let generated = Draft::new(repertoire, earlier, rng).of_form(form);
+        let generated = Draft::new(repertoire, earlier, rng).of_form(form, situation);
         if repertoire.allows(&generated.sequence) {
             untried += usize::from(!is_tried(&generated));
             candidates.push(generated);

@@ -147,6 +147,28 @@ fn a_situation_without_a_known_number_of_messages_is_interrupted_at_late_message
 }
 
 #[test]
+fn the_preference_for_short_sequences_keeps_the_situations_with_many_steps() {
+    let repertoire = Repertoire::of(&view(3, ""), Duration::from_millis(300), Crashes::No);
+    let earlier = Behaviour::default();
+    let mut rng = StdRng::seed_from_u64(1);
+
+    let mut situations = Vec::new();
+    for _ in 0..1000 {
+        let generated = generate(&repertoire, Some(Form::Message), &earlier, &[], &mut rng);
+        situations.extend(generated.situation);
+    }
+
+    // Both have the same weight, but a rejoin needs two more steps.
+    let [rejoins, failovers] = ["Rejoin", "Failover"].map(|name| {
+        situations
+            .iter()
+            .filter(|situation| situation.starts_with(name))
+            .count()
+    });
+    assert!(4 * rejoins > 3 * failovers, "{rejoins} and {failovers}");
+}
+
+#[test]
 fn with_rare_crashes_most_sequences_start_no_node() {
     let crashing = |crashes| {
         let repertoire = Repertoire::of(&view(3, ACTIONS), Duration::from_millis(300), crashes);
