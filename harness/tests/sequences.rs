@@ -8,10 +8,14 @@ fn schedule(steps: &str) -> String {
     format!("[[fault]]\nfault = 'sequence'\nfailover = '300ms'\nsteps = \'\'\'\n{steps}\n\'\'\'")
 }
 
+fn node_system() -> String {
+    include_str!("../../examples/node.toml").replace("../target/debug/node", NODE)
+}
+
 #[test]
 fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
     let steps = schedule("write at A\ncut A # the others go on\nwait for service");
-    let system = include_str!("../../examples/node.toml").replace("../target/debug/node", NODE);
+    let system = node_system();
     let local = system.replace("[client]", "[client]\nsettings.reads = 'stale'");
     let files = [
         ("steps.toml", &*steps),
@@ -28,12 +32,40 @@ fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
 }
 
 #[test]
-fn a_message_that_never_comes_leaves_the_run_unknown() {
-    let steps = schedule("cut B; wait for message 900 from A to C; restart C");
+fn a_message_that_never_comes_leaves_the_run_unknown_although_another_sequence_was_played() {
+    let played = "[[fault]]\nfault = 'sequence'\nsteps = ['cut B', 'write at A']\n";
+    let steps = played.to_owned() + &schedule("cut B; wait for message 900 from A to C; restart C");
     let directory = directory_with(&[("steps.toml", &steps)]);
 
-    run(directory.path(), &format!("{SMALL} --schedule steps.toml"))
-        .expect(2, &["message 900 from A to C never came"]);
+    run(directory.path(), &format!("{SMALL} --schedule steps.toml")).expect(
+        2,
+        &["message 900 from A to C never came", "played: 1 sequence"],
+    );
+}
+
+#[test]
+fn an_action_that_fails_at_a_node_with_a_majority_leaves_the_run_unknown() {
+    let steps = schedule("cut B; write at A; run snapshot at A");
+    let system = node_system().replace("/v1/admin/snapshot", "/v1/admin/misspelled");
+    let directory = directory_with(&[("steps.toml", &steps), ("system.toml", &system)]);
+
+    run(
+        directory.path(),
+        &format!("{SMALL} --schedule steps.toml --system system.toml"),
+    )
+    .expect(2, &["snapshot failed at a node with a majority"]);
+}
+
+#[test]
+fn many_writes_to_a_node_that_is_cut_off_leave_clients_for_the_majority() {
+    let steps = schedule("cut A; write 300 at A; wait for service");
+    let directory = directory_with(&[("steps.toml", &steps), ("system.toml", &node_system())]);
+
+    run(
+        directory.path(),
+        &format!("{SMALL} --schedule steps.toml --system system.toml"),
+    )
+    .expect(0, &["played: 1 sequence"]);
 }
 
 #[test]
