@@ -39,6 +39,15 @@ const SHARES: [(Theme, u32, u32); 17] = [
     (Theme::Requests, 70, 70),
 ];
 
+/// The weights that differ beside sequences, which cut links, end nodes and change members in a certain order, but never
+/// damage or fill a disk.
+const BESIDE_SEQUENCES: [(Theme, u32); 4] = [
+    (Theme::Disks, 80),
+    (Theme::Scenarios, 18),
+    (Theme::Members, 6),
+    (Theme::Breadth, 5),
+];
+
 /// Factor for the share of [`Theme::Breadth`] while kinds of fault are untried.
 const URGENCY: u32 = 10;
 
@@ -115,7 +124,12 @@ impl Swarm {
         let has_untried_kinds = self.has_untried_kinds();
 
         let weighted = |(theme, in_cluster, alone)| {
-            let share = if self.is_cluster() { in_cluster } else { alone };
+            let beside_sequences = BESIDE_SEQUENCES.iter().find(|(other, _)| *other == theme);
+            let share = match beside_sequences {
+                Some((_, share)) if self.plays_sequences() => *share,
+                _ if self.is_cluster() => in_cluster,
+                _ => alone,
+            };
             let weight = match theme {
                 Theme::Load if !has_transactions => 1,
                 // A slow database would spend a whole short night on this.

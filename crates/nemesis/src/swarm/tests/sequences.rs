@@ -73,6 +73,24 @@ fn half_of_the_time_under_load_tests_crash_states() {
 }
 
 #[test]
+fn beside_sequences_the_faults_of_disks_get_more_of_the_time_under_load() {
+    let share_of_disks = |mut swarm: Swarm| {
+        let mut themes = Vec::new();
+        for seed in 0..300 {
+            let (theme, _) = begin(&mut swarm, seed, &fixture::usual_plan());
+            themes.extend(Some(theme).filter(|theme| *theme != Theme::Sequences));
+        }
+        let disks = themes
+            .iter()
+            .filter(|theme| **theme == Theme::Disks)
+            .count();
+        disks as f64 / themes.len() as f64
+    };
+
+    assert!(share_of_disks(with_sequences()) > 1.5 * share_of_disks(past_basics()));
+}
+
+#[test]
 fn a_swarm_whose_only_workload_allows_no_other_writes_plays_no_sequences() {
     let plays = |workload: &str| {
         let swarm = Swarm {
