@@ -4,7 +4,7 @@
 //! the first crash, when a node fell silent or logged its fatal error, or at the first wrong reply. Only a node that
 //! hangs may log its clues later. If just the final reads show a failure, they cover the whole run.
 //!
-//! For a crash or a hang, they have only what reached that node:
+//! For a crash or a hang, they have only what reached that node, unless all nodes of a cluster hang:
 //!
 //! | this | reached the node if |
 //! |---|---|
@@ -101,6 +101,12 @@ impl Scope {
                 nodes: Some([node].into()),
                 ..Scope::until(time_ns)
             });
+        }
+
+        // If no node answers, the node that a check names first need not be the node with the cause.
+        let silent = run.ending.map_or(0, |ending| ending.silent.len());
+        if silent > 1 && silent == usize::from(run.plan.layout().total()) {
+            return None;
         }
 
         let mut nodes = BTreeSet::new();
