@@ -145,7 +145,11 @@ impl Swarm {
         let turn = Turn::of(plan.stimulus.seed);
         let theme = recipe.theme;
         let longest = plan.stimulus.time;
-        varied::draw(&self.varied, plan, rng);
+        if theme == Theme::Sequences {
+            self.draw_values_for_sequences(plan, rng);
+        } else {
+            varied::draw(&self.varied, plan, rng);
+        }
         if let Some(copied) = copied {
             plan.stimulus.drawn_flags.clone_from(&copied.drawn_flags);
             plan.stimulus

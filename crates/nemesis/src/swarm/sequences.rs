@@ -9,9 +9,9 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-use super::Swarm;
 use super::episode::whole_millis;
 use super::profile::cores;
+use super::{Swarm, varied};
 use crate::faults::{Crashes, KILL, SEQUENCE, record};
 use cluster::deployment::recipe::{Load, Theme, one};
 use records::plan::fault_spec::Chosen;
@@ -27,11 +27,16 @@ const PER_CORE: usize = 6;
 /// as much CPU time as six sequences. But state that a sequence leaves behind can fail a later one, and each new cluster
 /// has other settings.
 const FAILOVERS: u32 = 100;
+/// It also lasts as long as this many starts.
+const STARTS: u32 = 30;
 /// Limits of that time.
 const SHORTEST: Duration = Duration::from_secs(26);
 const LONGEST: Duration = Duration::from_secs(60);
 /// An episode of a slow database lasts at least as long as this many starts or failovers.
 const FEWEST_STARTS: u32 = 6;
+/// Share of the episodes that take their first draw of varied values, and the number of draws among which the others choose.
+const ANY_VALUES: f64 = 0.2;
+const DRAWS_OF_VALUES: usize = 8;
 /// Time of a restart from which most sequences do without crashes.
 const SLOW_RESTART: Duration = Duration::from_millis(700);
 /// Share of the episodes whose crashes are power losses. The disks that simulate them cost CPU time at each write.
@@ -120,8 +125,27 @@ impl Swarm {
     /// Returns the length of an episode in which a failover takes this long.
     pub(super) fn length_for_sequences(&self, failover: Duration) -> Duration {
         let least = FEWEST_STARTS * self.profile.start().max(failover);
-        let length = (FAILOVERS * failover).clamp(SHORTEST, LONGEST).max(least);
+        let wanted = (FAILOVERS * failover).max(STARTS * self.profile.start());
+        let length = wanted.clamp(SHORTEST, LONGEST).max(least);
         Duration::from_secs(length.as_secs())
+    }
+
+    /// Draws the varied flags and settings. Most episodes get values with which a failover is fast, because a cluster that
+    /// waits for a long timeout costs as much CPU time as a cluster that plays the next sequence.
+    pub(super) fn draw_values_for_sequences(&self, plan: &mut Plan, rng: &mut StdRng) {
+        let count = if rng.random_bool(ANY_VALUES) {
+            1
+        } else {
+            DRAWS_OF_VALUES
+        };
+
+        let drawn = (0..count).map(|_| {
+            let mut candidate = plan.clone();
+            varied::draw(&self.varied, &mut candidate, rng);
+            candidate
+        });
+        let fastest = drawn.min_by_key(|candidate| self.profile.failover(candidate));
+        *plan = fastest.expect("there is at least one draw");
     }
 
     /// Lets a plan play sequences. Returns the load, which runs only to show an outage and at the end.

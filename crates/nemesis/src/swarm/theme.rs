@@ -8,8 +8,7 @@
 //! | a single server | an operator's tasks, and faults of disks | I/O errors, crash points, heavy load, the least tried faults, failpoints, kills |
 //!
 //! Beside sequences, faults of disks get a third of that time or more, and scenarios less. If HTTP requests pass the proxy,
-//! failing them gets the largest share. The built-in `node` has fewer themes, and its
-//! scenarios get almost half of the time.
+//! failing them gets the largest share. The built-in `node` has fewer themes, and its scenarios get almost half of the time.
 //!
 //! Within its theme, an episode picks:
 //!
