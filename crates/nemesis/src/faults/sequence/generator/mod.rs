@@ -28,6 +28,10 @@ const FORMS: [(Form, u32); 4] = [
     (Form::Random, 2),
 ];
 
+/// The weight of [`Form::Members`] if a removed node ends. The node then returns without data, which takes as long as several
+/// other sequences.
+const MEMBERS_THAT_END: u32 = 1;
+
 /// Most draws in which the generator looks for untried sequences.
 const DRAWS: usize = 8;
 /// While fewer sequences than each of these numbers were played, one more untried sequence competes for being the shortest.
@@ -69,6 +73,7 @@ pub(super) struct Repertoire {
     can_transfer: bool,
     /// The actions that take votes from nodes.
     member_changes: Vec<&'static str>,
+    ends_removed_nodes: bool,
     tasks: Vec<Task>,
 }
 
@@ -109,6 +114,7 @@ impl Repertoire {
         let mut member_changes = vec![DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS];
         member_changes.retain(|name| has(name) && is_allowed(facts::MEMBERSHIP.name));
 
+        let removal = view.actions.get(REMOVE_MEMBER);
         let most_down = match view.most_down {
             MaxDown::Nodes(most) => most.into(),
             MaxDown::Minority | MaxDown::All => usize::MAX,
@@ -126,12 +132,26 @@ impl Repertoire {
             most_down,
             can_transfer: has(TRANSFER_LEADER),
             member_changes,
+            ends_removed_nodes: removal.is_some_and(|action| action.ends_target),
             tasks,
         }
     }
 
     pub(super) fn changes_members(&self) -> bool {
         !self.member_changes.is_empty()
+    }
+
+    /// Returns the forms that this database allows, with their weights.
+    fn forms(&self) -> Vec<(Form, u32)> {
+        let mut forms = Vec::new();
+        for (form, weight) in FORMS {
+            match form {
+                Form::Members if !self.changes_members() => {}
+                Form::Members if self.ends_removed_nodes => forms.push((form, MEMBERS_THAT_END)),
+                _ => forms.push((form, weight)),
+            }
+        }
+        forms
     }
 
     /// Returns true if the sequence never has too many nodes down.
@@ -165,9 +185,7 @@ pub(super) fn generate(
     values: &[String],
     rng: &mut StdRng,
 ) -> Generated {
-    let mut forms = FORMS.to_vec();
-    forms.retain(|(form, _)| *form != Form::Members || repertoire.changes_members());
-    let form = form.unwrap_or_else(|| weighted(&forms, rng));
+    let form = form.unwrap_or_else(|| weighted(&repertoire.forms(), rng));
 
     // All candidates share the situation. Otherwise the situations that need few steps would crowd out the others.
     let situation = Draft::new(repertoire, earlier, rng).pick_situation();
