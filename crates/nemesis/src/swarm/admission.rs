@@ -21,6 +21,8 @@ const QUIET_START: Duration = Duration::from_secs(2);
 const BETWEEN_SEQUENCES: Duration = Duration::from_millis(200);
 /// Share of the machine that all episodes may count on beside a heavy load.
 const FULL: f64 = 0.95;
+/// Share of overloaded time up to which episodes under load may share a core. With more, checks with a deadline are unknown.
+const TOLERATED_OVERLOAD: f64 = 0.3;
 /// Weight of the latest episode in the average overload.
 const LATEST: f64 = 0.25;
 
@@ -79,11 +81,20 @@ impl Swarm {
             return false;
         }
 
-        // Sequences fill every lull, so the other episodes need no lull while they fit into their share.
-        let in_share = (self.cores_for_load() / self.profile.usual_cores) as usize;
-        let has_own_core =
-            going < self.at_once().min(in_share).min(cores()) && stagger < QUIET_START;
+        let has_own_core = going < self.at_once().min(self.without_lull()) && stagger < QUIET_START;
         has_own_core || self.has_lull(going, since, idle_cpus)
+    }
+
+    /// Returns the number of episodes under load that need no idle CPUs.
+    fn without_lull(&self) -> usize {
+        let own_cores = self.cores_for_load() as usize;
+        if self.profile.admission.overloaded > TOLERATED_OVERLOAD {
+            return own_cores;
+        }
+
+        // Sequences fill every lull, so cheap episodes would never use their share of the CPU time.
+        let in_share = (self.cores_for_load() / self.profile.usual_cores) as usize;
+        in_share.clamp(own_cores, cores())
     }
 
     /// Returns false if the plan has a heavy load, which must wait until some of the `going` episodes have ended.

@@ -20,7 +20,7 @@ use stdx::median::median;
 use stdx::word::Word as _;
 
 /// Share of the machine's CPU time for sequences.
-const SHARE: f64 = 0.55;
+const SHARE: f64 = 0.5;
 /// Most such episodes for each core. More clusters would mostly make each other miss their timeouts.
 const PER_CORE: usize = 6;
 /// An episode lasts as long as this many failovers, which is enough for about twenty sequences. A start and a verdict cost
@@ -106,9 +106,9 @@ impl Swarm {
 
     /// Returns the number of episodes with sequences that may run side by side.
     pub(super) fn sequences_at_once(&self) -> usize {
-        // Until an episode has ended, a cluster without load counts as a third of the survey's cluster.
+        // Until an episode has ended, a cluster without load counts as two fifths of the survey's cluster.
         let used = median(self.sequences.cores.iter().copied());
-        let used = used.unwrap_or(self.profile.cores_used() / 3.0).max(0.01);
+        let used = used.unwrap_or(self.profile.cores_used() * 0.4).max(0.01);
 
         let by_cpu = (cores() as f64 * SHARE / used).ceil() as usize;
         let by_memory = (self.profile.fit_into_memory() as f64 * SHARE) as usize;
