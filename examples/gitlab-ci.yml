@@ -1,7 +1,7 @@
 # Tests your database every night. Add this job to your .gitlab-ci.yml, change the lines after each "CHANGE", and
 # create a pipeline schedule. The sandbox needs a privileged runner.
 ordeal:
-  image: rust:1.95-bookworm
+  image: rust:1.100-bookworm
   timeout: 2h
   rules:
     - if: $CI_PIPELINE_SOURCE == "schedule" || $CI_PIPELINE_SOURCE == "web"

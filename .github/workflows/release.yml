@@ -19,7 +19,7 @@ jobs:
     timeout-minutes: 90
     # The programs need a C library at least as new as that of their build, and Debian's is older than the runner's.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /tmp
     steps:
       - uses: actions/checkout@v7

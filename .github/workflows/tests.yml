@@ -18,7 +18,7 @@ jobs:
     # plain user, and a MySQL that conflicts with MariaDB. `--init` reaps the processes that tests orphan.
     # /tmp is a volume, because the roots of the tests' containers cannot lie on an overlay.
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       options: --privileged --init --volume /tmp
     steps:
       - uses: actions/checkout@v7

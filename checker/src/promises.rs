@@ -334,7 +334,7 @@ impl Missed {
                 let mut at = place(writes[next].end) + 1;
                 while let Some(count) = tree.get_mut(at) {
                     *count += 1;
-                    at += at & at.wrapping_neg();
+                    at += at.isolate_lowest_one();
                 }
             }
             let (mut at, mut sum) = (place(read), 0);

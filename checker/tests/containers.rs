@@ -112,7 +112,8 @@ fn container<M: Judged<Op = Op, Reply = Option<u32>>>(
             |random, state, op| match op {
                 Op::Put(_) => None,
                 Op::Take if random.below(4) < lies => {
-                    Some(Some(1 + random.below(4) as u32).filter(|_| random.below(4) != 0))
+                    let value = 1 + random.below(4) as u32;
+                    Some((random.below(4) != 0).then_some(value))
                 }
                 Op::Take => Some(peek(state)),
             },

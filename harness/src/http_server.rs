@@ -1,7 +1,6 @@
 //! A small web server for browsers on this machine. It serves pages, files and event streams, and
 //! changes nothing.
 
-use std::convert::Infallible;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -136,7 +135,7 @@ fn events(past: Vec<Value>, coming: broadcast::Receiver<Value>) -> Response {
             }
         }
     });
-    let event = |value: Value| Ok::<_, Infallible>(Event::default().data(value.to_string()));
+    let event = |value: Value| Ok::<_, !>(Event::default().data(value.to_string()));
     Sse::new(stream::iter(past).chain(coming).map(event)).into_response()
 }
 

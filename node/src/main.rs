@@ -9,11 +9,11 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 #[cfg(feature = "mimalloc")]
 #[allow(unsafe_code)]
 fn keep_freed_memory() {
-    /// `mi_option_purge_delay` in `mimalloc.h`. The crate has no name for it.
-    const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
     const NEVER: std::ffi::c_long = -1;
     // SAFETY: no other thread runs yet.
-    unsafe { libmimalloc_sys::mi_option_set_default(PURGE_DELAY, NEVER) };
+    unsafe {
+        libmimalloc_sys::mi_option_set_default(libmimalloc_sys::mi_option_purge_delay, NEVER)
+    };
 }
 
 fn main() {

@@ -92,9 +92,9 @@ pub fn find(history: &Transactions, versions: &Versions) -> Examples {
     if history.kind == Kind::ListAppend {
         scan.lists();
     }
-    for transaction in 0..history.all.len() {
-        if history.all[transaction].outcome == Outcome::Ok {
-            scan.transaction(transaction);
+    for (index, transaction) in history.all.iter().enumerate() {
+        if transaction.outcome == Outcome::Ok {
+            scan.transaction(index);
         }
     }
     scan.found

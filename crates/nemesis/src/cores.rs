@@ -54,8 +54,8 @@ impl Nemesis {
             );
             let health = cluster.members().health();
             were_clients_hit |= health.hits_clients();
-            let health = Some(health)
-                .filter(|_| !traces.contains(&Trace::Unknown) && !cluster.serving().is_quiet());
+            let is_known = !traces.contains(&Trace::Unknown) && !cluster.serving().is_quiet();
+            let health = is_known.then_some(health);
 
             if health != known {
                 let leader = cluster.members().leader();

@@ -166,7 +166,8 @@ impl Watch<'_> {
             key: PROBED_KEY.into(),
         };
 
-        for turn in 0.. {
+        let mut turn = 0;
+        loop {
             cluster.serving().end_of_quiet().await;
             let succeeded = cluster.serving().succeeded();
             tokio::time::sleep(self.limit() / 10).await;
@@ -177,6 +178,8 @@ impl Watch<'_> {
             };
 
             let node = still.core[turn % still.core.len()];
+            turn += 1;
+
             let mut client = cluster
                 .deployment()
                 .client(Pinning::Pinned(node), self.limit());

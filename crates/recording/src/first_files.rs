@@ -54,7 +54,7 @@ impl FirstFiles {
         let mut above = Vec::new();
         for entry in WalkDir::new(root) {
             let entry = entry?;
-            let metadata = entry.metadata()?;
+            let metadata = entry.path().symlink_metadata()?;
 
             let next = self.end();
             let id = *inodes.entry(metadata.ino()).or_insert(next);

@@ -71,7 +71,7 @@ fn count_sync(fd: c_int) {
     let saved = real::errno();
     if hangs.load(Ordering::Relaxed) > 1 && below_folder(fd, |_| true) {
         let lower = |left: u64| left.checked_sub(1).filter(|left| *left > 0);
-        let _ = hangs.fetch_update(Ordering::Relaxed, Ordering::Relaxed, lower);
+        let _ = hangs.try_update(Ordering::Relaxed, Ordering::Relaxed, lower);
     }
     real::set_errno(saved);
 }
@@ -102,7 +102,7 @@ fn fail_sync(fd: c_int) -> bool {
     let fails = below_folder(fd, |_| true)
         && page
             .sync_error
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, left)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, left)
             == Ok(1);
     if fails {
         page.syncs_failed.fetch_add(1, Ordering::Relaxed);

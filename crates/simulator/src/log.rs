@@ -118,13 +118,11 @@ pub fn hash(entry: &Entry) -> u64 {
 
 /// Returns a hash of some bytes.
 pub fn hash_bytes(bytes: &[u8]) -> u64 {
-    let mut chunks = bytes.chunks_exact(8);
+    let (chunks, rest) = bytes.as_chunks();
     let mut hash = bytes.len() as u64;
-    for chunk in &mut chunks {
-        hash = mix(hash ^ u64::from_le_bytes(chunk.try_into().unwrap_or_default()));
+    for chunk in chunks {
+        hash = mix(hash ^ u64::from_le_bytes(*chunk));
     }
-    chunks
-        .remainder()
-        .iter()
+    rest.iter()
         .fold(hash, |hash, byte| mix(hash ^ u64::from(*byte)))
 }

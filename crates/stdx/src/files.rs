@@ -69,7 +69,8 @@ pub fn below(root: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
     let mut files = Vec::new();
 
     for entry in WalkDir::new(root).sort_by_file_name() {
-        match entry.and_then(|entry| Ok((entry.metadata()?, entry))) {
+        let entry = entry.map_err(io::Error::from);
+        match entry.and_then(|entry| Ok((entry.path().symlink_metadata()?, entry))) {
             Ok((metadata, entry)) if metadata.is_file() => {
                 files.extend(
                     entry
@@ -78,13 +79,7 @@ pub fn below(root: &Path) -> io::Result<Vec<(PathBuf, fs::Metadata)>> {
                         .map(|path| (path.into(), metadata)),
                 );
             }
-            Err(error)
-                if error
-                    .io_error()
-                    .is_none_or(|cause| cause.kind() != io::ErrorKind::NotFound) =>
-            {
-                return Err(error.into());
-            }
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             _ => {}
         }
     }
@@ -98,7 +93,7 @@ fn copy_tree(walk: WalkDir, from: &Path, to: &Path, wanted: Filter<'_>) -> io::R
 
     let mut entries = walk.into_iter();
     while let Some(entry) = entries.next().transpose()? {
-        let found = entry.metadata()?;
+        let found = entry.path().symlink_metadata()?;
         let old = entry.into_path();
         if !wanted(&old, &found)? {
             if found.is_dir() {

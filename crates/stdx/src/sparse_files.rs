@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io;
 use std::os::fd::AsFd as _;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, fallocate};
 use nix::unistd::{Whence, lseek};
 use walkdir::WalkDir;
+use walkdir::os::unix::MetadataExt as _;
 
 /// Minimum size in bytes of a file to process. Smaller files reserve too little to matter.
 const SMALLEST: u64 = 1 << 20;
@@ -119,7 +119,7 @@ mod tests {
         }
         free_reserved(folder.path());
         assert!(fs::read(&path).unwrap() == expected);
-        let kilobytes = fs::metadata(&path).unwrap().blocks() / 2;
+        let kilobytes = disk_use(&path) >> 10;
         assert!(kilobytes < 1 << 10, "{kilobytes} KB are still reserved");
     }
 }

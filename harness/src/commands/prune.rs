@@ -92,7 +92,7 @@ fn size(path: &Path) -> u64 {
     let all = WalkDir::new(path)
         .into_iter()
         .filter_map(|entry| entry.ok()?.metadata().ok());
-    all.filter(fs::Metadata::is_file)
+    all.filter(walkdir::Metadata::is_file)
         .map(|file| file.len())
         .sum()
 }

@@ -91,7 +91,7 @@ pub(super) fn adopt(saved: &Path, own: &Path) -> io::Result<()> {
 
     for entry in WalkDir::new(saved) {
         let entry = entry?;
-        if entry.metadata()?.uid() == earlier.uid() {
+        if entry.path().symlink_metadata()?.uid() == earlier.uid() {
             files::give(entry.path(), owner.uid(), owner.gid())?;
         }
     }

@@ -365,7 +365,7 @@ pub fn hash_of(entry: &Entry) -> u64 {
         Payload::Command(command) => hash(2, command),
         // Our own types can always be encoded into memory.
         Payload::Configuration(configuration) => {
-            hash(3, &postcard::to_stdvec(configuration).unwrap_or_default())
+            hash(3, &postcard::to_vec(configuration).unwrap_or_default())
         }
     }
 }

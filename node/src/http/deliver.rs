@@ -1,7 +1,6 @@
 //! Replies of any size. The node writes small ones at once, and large ones piece by piece, as the
 //! client takes them.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
@@ -102,7 +101,7 @@ impl Pieces {
 }
 
 impl Stream for Pieces {
-    type Item = Result<Bytes, Infallible>;
+    type Item = Result<Bytes, !>;
 
     fn poll_next(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         Poll::Ready(self.next().map(Ok))

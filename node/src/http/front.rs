@@ -1,8 +1,6 @@
 //! The entrance of all requests. Plain requests for one key take a short way, because clients send
 //! most of these. All others go through the router, which gives the same reply to a plain request.
 
-use std::convert::Infallible;
-
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::http::{Method, Request, header};
@@ -40,7 +38,7 @@ impl Front {
     }
 
     /// Replies to a request.
-    pub(super) async fn answer(&self, request: Request<Incoming>) -> Result<Response, Infallible> {
+    pub(super) async fn answer(&self, request: Request<Incoming>) -> Result<Response, !> {
         match plain(&request) {
             Some((key, plain)) if self.api.start.borrow().is_none() => {
                 let verb = verb(request.method(), request.uri().path());

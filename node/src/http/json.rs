@@ -119,10 +119,7 @@ impl Content {
                 piece.extend_from_slice(&self.own[own..end]);
                 own = end;
             } else if let Some((_, shared)) = next {
-                let mut end = shared.len().min(within + size - piece.len());
-                while !shared.is_char_boundary(end) {
-                    end += 1;
-                }
+                let end = shared.ceil_char_boundary(within + size - piece.len());
                 escape(&mut piece, &shared[within..end]);
                 within = end;
                 if within == shared.len() {

@@ -1,6 +1,5 @@
 //! Bodies of requests, with limits on their size, their duration and their total memory.
 
-use std::convert::Infallible;
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::Pin;
@@ -49,9 +48,9 @@ pub(super) async fn admit(State(api): State<Api>, request: Request, next: Next) 
 pub(super) struct Body(Result<(HeaderMap, Vec<u8>), BadRequest>);
 
 impl FromRequest<Api> for Body {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request(request: Request, api: &Api) -> Result<Body, Infallible> {
+    async fn from_request(request: Request, api: &Api) -> Result<Body, !> {
         let (head, body) = request.into_parts();
         Ok(Body::read(head.headers, body, api).await)
     }

@@ -22,7 +22,6 @@
 //!   revision. An open stream that falls that far behind ends with the same error. To recover, list
 //!   the keys, and watch from the listing's `revision` + 1.
 
-use std::convert::Infallible;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
@@ -207,7 +206,7 @@ struct Events {
 }
 
 impl Stream for Events {
-    type Item = Result<Bytes, Infallible>;
+    type Item = Result<Bytes, !>;
 
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {

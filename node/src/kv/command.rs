@@ -172,7 +172,7 @@ impl Command {
     /// Encodes the command for the log, in the postcard format.
     pub fn encode_in(&self, token: Option<Token>) -> Vec<u8> {
         // These types can always be encoded. If not, replicas would reject the empty bytes.
-        postcard::to_stdvec(&(token, self)).unwrap_or_default()
+        postcard::to_vec(&(token, self)).unwrap_or_default()
     }
 }
 
@@ -182,10 +182,7 @@ impl Logged {
     /// # Errors
     /// If `bytes` are anything else than one command.
     pub fn decode(bytes: &[u8]) -> Result<Logged, Undecodable> {
-        match postcard::take_from_bytes(bytes) {
-            Ok((logged, [])) => Ok(logged),
-            _ => Err(Undecodable),
-        }
+        postcard::from_bytes_exact(bytes).map_err(|_| Undecodable)
     }
 }
 

@@ -148,8 +148,8 @@ mod tests {
     fn it_is_stored_as_the_texts_that_it_holds() {
         for length in [0, 5, 2 * BLOCK + 3] {
             let (list, texts) = (list(length), (0..length).map(|item| item.to_string()));
-            let bytes = postcard::to_allocvec(&list).expect("it is encodable");
-            let plain = postcard::to_allocvec(&texts.collect::<Vec<_>>()).expect("so are they");
+            let bytes = postcard::to_vec(&list).expect("it is encodable");
+            let plain = postcard::to_vec(&texts.collect::<Vec<_>>()).expect("so are they");
             assert_eq!(bytes, plain);
             let back: List = postcard::from_bytes(&bytes).expect("it is what was written");
             assert_eq!((&back, back.digest()), (&list, list.digest()));

@@ -56,7 +56,7 @@ impl Machine {
                 first_time(id, Outcome::Nothing)
             }
             Payload::Configuration(configuration) => {
-                let bytes = postcard::to_stdvec(configuration).unwrap_or_default();
+                let bytes = postcard::to_vec(configuration).unwrap_or_default();
                 self.chain = chain.number(2).field(&bytes);
                 first_time(id, Outcome::Nothing)
             }

@@ -297,9 +297,9 @@ mod tests {
                     let first = map.from(&from).next().map(|(key, _)| key);
                     prop_assert_eq!(first, model.range(from..).next().map(|(key, _)| key.as_str()));
                 }
-                let bytes = postcard::to_stdvec(&map).unwrap();
+                let bytes = postcard::to_vec(&map).unwrap();
                 let plain: BTreeMap<String, Value> = map.iter().map(|(k, v)| (k.to_owned(), v.clone())).collect();
-                prop_assert_eq!(&bytes, &postcard::to_stdvec(&plain).unwrap());
+                prop_assert_eq!(&bytes, &postcard::to_vec(&plain).unwrap());
                 prop_assert_eq!(postcard::from_bytes::<Map>(&bytes).unwrap(), map);
             }
         }

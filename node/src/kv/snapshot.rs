@@ -23,9 +23,6 @@
 use std::fmt;
 use std::sync::Arc;
 
-use postcard::ser_flavors::Size;
-use postcard::serialize_with_flavor;
-
 use super::machine::Machine;
 use crate::bugs::{self, Bug};
 use crate::raft::{LogId, Snapshot};
@@ -69,17 +66,17 @@ impl Frozen {
     }
 
     /// Measures first, and then encodes in place. A buffer that grows and is copied takes four times the memory.
-    fn encode(&self) -> postcard::Result<Arc<[u8]>> {
-        let length = serialize_with_flavor(&self.0, Size::default())?;
+    fn encode(&self) -> Option<Arc<[u8]>> {
+        let length = postcard::serialized_size(&self.0).ok()?;
         let mut shared: Arc<[u8]> = std::iter::repeat_n(0, HEADER + length).collect();
         let bytes = Arc::make_mut(&mut shared);
-        postcard::to_slice(&self.0, &mut bytes[HEADER..])?;
+        postcard::to_slice(&self.0, &mut bytes[HEADER..]).ok()?;
         bytes[..6].copy_from_slice(&MAGIC);
         bytes[6..8].copy_from_slice(&VERSION.to_le_bytes());
         bytes[8..16].copy_from_slice(&(length as u64).to_le_bytes());
         let checksum = checksum(bytes);
         bytes[16..HEADER].copy_from_slice(&checksum.to_le_bytes());
-        Ok(shared)
+        Some(shared)
     }
 }
 

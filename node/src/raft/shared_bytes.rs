@@ -27,8 +27,8 @@ mod tests {
         for length in [0, 1, 127, 128, 300] {
             let list: Vec<u8> = (0..length).map(|number| number as u8).collect();
             let command = Payload::Command(list.as_slice().into());
-            let bytes = postcard::to_stdvec(&command).unwrap();
-            assert_eq!(bytes, postcard::to_stdvec(&(1_u8, list)).unwrap());
+            let bytes = postcard::to_vec(&command).unwrap();
+            assert_eq!(bytes, postcard::to_vec(&(1_u8, list)).unwrap());
             assert_eq!(postcard::from_bytes::<Payload>(&bytes), Ok(command));
         }
     }

@@ -18,7 +18,7 @@
 //! cluster's name. `log` is a random id of the data directory.
 //!
 //! Payloads use the
-//! [postcard wire format](https://docs.rs/crate/postcard/1.0.8/source/spec/src/wire-format.md). `?`
+//! [postcard wire format](https://postcard.rs/wire/1.1/). `?`
 //! marks an optional field, and an *entry id* is an index and a term. Integers in payloads are
 //! `u64` unless stated.
 

@@ -171,18 +171,20 @@ fn decode(bytes: &[u8], identity: Identity) -> Option<BTreeMap<NodeId, u64>> {
         && &header[8..16] == MAGIC
         && u64_at(header, 16) == identity.cluster
         && u64_at(header, 24) == identity.log;
-    let each = bytes[HEADER..].chunks_exact(EACH);
-    let whole = each.remainder().is_empty() && each.len() as u64 == u64_at(header, 32);
+    let (peers, rest) = bytes[HEADER..].as_chunks::<EACH>();
+    let whole = rest.is_empty() && peers.len() as u64 == u64_at(header, 32);
     if !sound || !whole {
         return None;
     }
-    each.map(|peer| {
-        Some((
-            NodeId(u16::try_from(u64_at(peer, 0)).ok()?),
-            u64_at(peer, 8),
-        ))
-    })
-    .collect()
+    peers
+        .iter()
+        .map(|peer| {
+            Some((
+                NodeId(u16::try_from(u64_at(peer, 0)).ok()?),
+                u64_at(peer, 8),
+            ))
+        })
+        .collect()
 }
 
 impl std::fmt::Debug for KnownDisks {

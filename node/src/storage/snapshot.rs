@@ -191,7 +191,7 @@ fn encode(identity: Identity, snapshot: &Snapshot, installed: bool) -> Vec<u8> {
     bytes[16..18].copy_from_slice(&identity.node.0.to_le_bytes());
     bytes[18] = u8::from(installed);
     // Serializing our own types into memory cannot fail.
-    let configured = postcard::to_stdvec(&snapshot.configured).unwrap_or_default();
+    let configured = postcard::to_vec(&snapshot.configured).unwrap_or_default();
     bytes[20..24].copy_from_slice(&(configured.len() as u32).to_le_bytes());
     bytes[24..32].copy_from_slice(&identity.cluster.to_le_bytes());
     bytes[32..40].copy_from_slice(&identity.log.to_le_bytes());
@@ -257,7 +257,7 @@ fn decode(bytes: &[u8], identity: Identity, index: u64) -> Result<Found, (usize,
     if crc32c::crc32c(data) != u32_at(head, 64) && !is_unchecked() {
         return Err((start, "the snapshot does not match its checksum"));
     }
-    let Ok((configured, [])) = postcard::take_from_bytes(&head[members..]) else {
+    let Ok(configured) = postcard::from_bytes_exact(&head[members..]) else {
         return Err((members, "the snapshot's configuration cannot be read"));
     };
     let found = Found {

@@ -33,6 +33,7 @@
 
 use std::sync::Arc;
 
+use postcard::from_bytes_exact;
 use serde::{Deserialize, Serialize};
 
 use super::Outgoing;
@@ -106,21 +107,16 @@ impl Payload {
     pub fn decode(header: &Header, bytes: &[u8]) -> Result<Payload, BadFrame> {
         let bad = |_| BadFrame::Payload(header.kind);
         match header.kind {
-            HELLO => exact(bytes).map(Payload::Hello).map_err(bad),
-            FORWARD => exact(bytes).map(Payload::Forward).map_err(bad),
-            FORWARD_REPLY => exact(bytes).map(Payload::ForwardReply).map_err(bad),
-            kind => match exact::<Body>(bytes) {
+            HELLO => from_bytes_exact(bytes).map(Payload::Hello).map_err(bad),
+            FORWARD => from_bytes_exact(bytes).map(Payload::Forward).map_err(bad),
+            FORWARD_REPLY => from_bytes_exact(bytes)
+                .map(Payload::ForwardReply)
+                .map_err(bad),
+            kind => match from_bytes_exact::<Body>(bytes) {
                 Ok(body) if body.kind() == kind => Ok(Payload::Raft(body)),
                 _ => Err(BadFrame::Payload(kind)),
             },
         }
-    }
-}
-
-fn exact<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, postcard::Error> {
-    match postcard::take_from_bytes(bytes)? {
-        (value, []) => Ok(value),
-        _ => Err(postcard::Error::SerdeDeCustom),
     }
 }
 
@@ -153,8 +149,9 @@ fn put<T: Serialize>(
     term: Term,
     payload: &T,
 ) -> Vec<u8> {
-    frame::encode(bytes, kind, from, to, term, |bytes| {
+    frame::encode(bytes, kind, from, to, term, |mut bytes| {
         // Serializing our own types into memory cannot fail.
-        postcard::to_extend(payload, bytes).unwrap_or_default()
+        let _ = postcard::to_extend(payload, &mut bytes);
+        bytes
     })
 }

@@ -545,7 +545,7 @@ impl Memory {
     /// Reserves a share of the free memory: the free bytes divided by the number of threads.
     fn take(&self) -> usize {
         let share = |taken: usize| self.all.saturating_sub(taken) / self.threads;
-        let taken = self.taken.fetch_update(Relaxed, Relaxed, |taken| {
+        let taken = self.taken.try_update(Relaxed, Relaxed, |taken| {
             Some(taken.saturating_add(share(taken)))
         });
         share(taken.unwrap_or(self.all))
@@ -554,7 +554,7 @@ impl Memory {
     /// Replaces a reservation by the number of bytes that are really held.
     fn give_back(&self, promised: usize, held: usize) {
         let back = |taken: usize| Some((taken + held).saturating_sub(promised));
-        let _ = self.taken.fetch_update(Relaxed, Relaxed, back);
+        let _ = self.taken.try_update(Relaxed, Relaxed, back);
     }
 }
 

@@ -336,7 +336,7 @@ impl Search<'_> {
 
         let found = self.found(self.point(position + 1, position, occasion, disk), kind);
         if occasion == Occasion::AfterData {
-            self.steps[disk].held = Some(found).filter(|_| self.damages == 0);
+            self.steps[disk].held = (self.damages == 0).then_some(found);
         } else {
             self.add(found);
         }

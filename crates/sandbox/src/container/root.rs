@@ -230,7 +230,7 @@ pub fn tidy(path: &Path) {
     let entries = walkdir::WalkDir::new(path).follow_root_links(false);
     for entry in entries.into_iter().flatten() {
         let _ = lchown(entry.path(), Some(0), Some(0));
-        if let Ok(found) = entry.metadata()
+        if let Ok(found) = entry.path().symlink_metadata()
             && found.is_dir()
         {
             let _ = fs::set_permissions(

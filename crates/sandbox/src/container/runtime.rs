@@ -1,7 +1,6 @@
 //! The runtime: a process outside a container that starts a program inside, passes on its output and the request to
 //! end, and ends as the program did.
 
-use std::convert::Infallible;
 use std::ffi::CString;
 use std::fs::{self, File};
 use std::io::{self, PipeReader, Read as _, Write as _};
@@ -66,7 +65,7 @@ impl Way {
     }
 }
 
-fn run() -> io::Result<Infallible> {
+fn run() -> io::Result<!> {
     prctl::set_name(&CString::new(RUNTIME)?)?;
     let (entry, container): (Entry, Container) =
         serde_json::from_str(&env::var(VARIABLE).unwrap_or_default()).map_err(|_| {
@@ -179,7 +178,7 @@ fn handles(process: Pid, signal: i32) -> bool {
 }
 
 /// Enters the container, and executes the program.
-fn inside(container: &Container, way: Way) -> io::Result<Infallible> {
+fn inside(container: &Container, way: Way) -> io::Result<!> {
     setsid()?;
     umask(Mode::from_bits_truncate(0o022));
     let has_init = container.init && matches!(way, Way::Start(_));
@@ -231,7 +230,7 @@ fn inside(container: &Container, way: Way) -> io::Result<Infallible> {
 }
 
 /// Reaps orphans and passes signals on, until the child ends.
-fn init(child: Pid) -> io::Result<Infallible> {
+fn init(child: Pid) -> io::Result<!> {
     SigSet::all().thread_block()?;
     let signals = SignalFd::new(&SigSet::all())?;
     loop {

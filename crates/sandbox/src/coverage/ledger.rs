@@ -112,7 +112,7 @@ pub(crate) fn load<T: DeserializeOwned>(path: &Path) -> Option<T> {
 }
 
 pub(crate) fn store(path: &Path, value: &impl Serialize) -> io::Result<()> {
-    create(path, &postcard::to_stdvec(value).map_err(io::Error::other)?)
+    create(path, &postcard::to_vec(value).map_err(io::Error::other)?)
 }
 
 /// Creates a file unless another run has done so. Nobody sees a part of it.

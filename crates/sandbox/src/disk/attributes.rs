@@ -7,37 +7,26 @@ use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, lchown};
 use std::path::Path;
 use std::time::UNIX_EPOCH;
 
-use fuser::{Owner, TimeOrNow};
+use fuser::{Mode, Owner, SetAttr, TimeOrNow};
 use rustix::fs::{AtFlags, CWD, Timespec, Timestamps, UTIME_NOW, UTIME_OMIT, XattrFlags};
 
-/// Changes of a file's attributes. `None` leaves one as it is.
-#[derive(Debug)]
-pub(super) struct Attributes {
-    pub(super) mode: Option<u32>,
-    pub(super) user: Option<u32>,
-    pub(super) group: Option<u32>,
-    pub(super) accessed: Option<TimeOrNow>,
-    pub(super) modified: Option<TimeOrNow>,
-}
-
-impl Attributes {
-    pub(super) fn apply(&self, path: &Path) -> io::Result<()> {
-        // In this order, because a new owner clears the set-user-ID bit.
-        if self.user.is_some() || self.group.is_some() {
-            lchown(path, self.user, self.group)?;
-        }
-        if let Some(mode) = self.mode {
-            set_mode(path, mode)?;
-        }
-        if self.accessed.is_some() || self.modified.is_some() {
-            let times = Timestamps {
-                last_access: time(self.accessed),
-                last_modification: time(self.modified),
-            };
-            rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?;
-        }
-        Ok(())
+/// Changes the owner, the mode and the times of a file, but not its length.
+pub(super) fn change(path: &Path, changes: &SetAttr) -> io::Result<()> {
+    // In this order, because a new owner clears the set-user-ID bit.
+    if changes.uid.is_some() || changes.gid.is_some() {
+        lchown(path, changes.uid, changes.gid)?;
     }
+    if let Some(mode) = changes.mode {
+        set_mode(path, mode.bits().into())?;
+    }
+    if changes.atime.is_some() || changes.mtime.is_some() {
+        let times = Timestamps {
+            last_access: time(changes.atime),
+            last_modification: time(changes.mtime),
+        };
+        rustix::fs::utimensat(CWD, path, &times, AtFlags::SYMLINK_NOFOLLOW)?;
+    }
+    Ok(())
 }
 
 fn time(given: Option<TimeOrNow>) -> Timespec {
@@ -62,7 +51,8 @@ fn set_mode(path: &Path, mode: u32) -> io::Result<()> {
 
 /// Gives a file that the harness has made for a program the owner and mode that the program would have got in
 /// `folder`.
-pub(super) fn hand_over(path: &Path, folder: &Path, owner: Owner, mode: u32) -> io::Result<()> {
+pub(super) fn hand_over(path: &Path, folder: &Path, owner: Owner, mode: Mode) -> io::Result<()> {
+    let mode = u32::from(mode.bits());
     let (made, folder) = (fs::symlink_metadata(path)?, fs::metadata(folder)?);
     let inherited = folder.mode() & libc::S_ISGID;
     let group = if inherited == 0 {

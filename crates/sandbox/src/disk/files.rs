@@ -13,7 +13,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use disk_model::{PAGE, WHOLE};
-use fuser::{FileAttr, FileType, INodeNo, Notifier, Owner};
+use fuser::{FileAttr, FileType, INodeNo, Mode, Notifier, Owner};
 use nix::fcntl::FallocateFlags;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
@@ -527,7 +527,7 @@ impl Files {
         author: Author,
         name: Name,
         owner: Owner,
-        mode: u32,
+        mode: Mode,
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<FileAttr> {
         self.entry(author, |names| {
@@ -547,7 +547,7 @@ impl Files {
         author: Author,
         folder: Id,
         owner: Owner,
-        mode: u32,
+        mode: Mode,
     ) -> io::Result<FileAttr> {
         if self.names().is_of_overlay(folder) {
             // The kernel then gives its copy a name, by which this disk recognises it.

@@ -6,20 +6,20 @@ use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use fuser::{
-    BsdFileFlags, Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
-    INodeNo, InitFlags, KernelConfig, LockOwner, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
     ReplyCreate, ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyLseek, ReplyOpen,
-    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, StatxAttr, StatxMask, TimeOrNow,
-    WriteFlags,
+    ReplyStatfs, ReplyStatx, ReplyWrite, ReplyXattr, Request, SecurityContext, SetAttr, StatxAttr,
+    StatxMask, Whence, WriteFlags, XattrFlags,
 };
-use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::sys::stat::{self, SFlag};
 use recording::SyncOutcome;
 
 use super::append::Append;
-use super::attributes::{self, Attributes};
+use super::attributes;
 use super::authors::Author;
 use super::cache::NOT_KEPT;
 use super::cached_pages::BLOCK;
@@ -321,6 +321,19 @@ fn named(folder: INodeNo, name: &OsStr) -> Name {
     }
 }
 
+/// Returns the bits of a mode that give a file this type.
+fn type_bits(kind: FileType) -> SFlag {
+    match kind {
+        FileType::NamedPipe => SFlag::S_IFIFO,
+        FileType::CharDevice => SFlag::S_IFCHR,
+        FileType::BlockDevice => SFlag::S_IFBLK,
+        FileType::Directory => SFlag::S_IFDIR,
+        FileType::RegularFile => SFlag::S_IFREG,
+        FileType::Symlink => SFlag::S_IFLNK,
+        FileType::Socket => SFlag::S_IFSOCK,
+    }
+}
+
 fn empty(done: io::Result<()>, reply: ReplyEmpty) {
     or_reply!(done, reply);
     reply.ok();
@@ -337,7 +350,6 @@ impl Filesystem for Kernel {
         let _ = config.set_max_write(LARGEST_WRITE);
         // Without this the kernel asks for the attribute `security.capability` before every write.
         let _ = config.add_capabilities(InitFlags::FUSE_HANDLE_KILLPRIV_V2);
-        let _ = config.add_capabilities(InitFlags::FUSE_ASYNC_DIO);
         let _ = config.set_max_background(QUEUE_DEPTH);
         // These flags let several threads write at once. On older kernels they would forbid shared memory maps.
         if config
@@ -377,7 +389,6 @@ impl Filesystem for Kernel {
         request: &Request,
         id: INodeNo,
         _: Option<FileHandle>,
-        _: u32,
         _: StatxMask,
         reply: ReplyStatx,
     ) {
@@ -398,22 +409,12 @@ impl Filesystem for Kernel {
         &self,
         request: &Request,
         id: INodeNo,
-        mode: Option<u32>,
-        user: Option<u32>,
-        group: Option<u32>,
-        length: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<BsdFileFlags>,
         drops_privileges: bool,
         reply: ReplyAttr,
     ) {
-        if let Some(length) = length {
+        if let Some(length) = changes.size {
             let author = self.0.author(request.pid());
             step!(
                 self,
@@ -435,21 +436,16 @@ impl Filesystem for Kernel {
         if drops_privileges {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
         }
-        let new = Attributes {
-            mode,
-            user,
-            group,
-            accessed,
-            modified,
-        };
-        let apply = |path: &Path| new.apply(path);
-        let has_attributes = mode.is_some() || user.is_some() || group.is_some();
-        if has_attributes || modified.is_some() && length.is_none() {
+
+        let apply = |path: &Path| attributes::change(path, &changes);
+        let has_attributes =
+            changes.mode.is_some() || changes.uid.is_some() || changes.gid.is_some();
+        if has_attributes || changes.mtime.is_some() && changes.size.is_none() {
             or_reply!(self.0.change_attributes(request.pid(), id.0, apply), reply);
         } else {
             // The new time of a truncation is a part of that call.
             or_reply!(self.0.at(id.0, apply), reply);
-            if drops_privileges || modified.is_some() {
+            if drops_privileges || changes.mtime.is_some() {
                 self.0.record_attributes(id.0);
             }
         }
@@ -472,11 +468,12 @@ impl Filesystem for Kernel {
         id: INodeNo,
         name: &OsStr,
         value: &[u8],
-        flags: i32,
+        flags: XattrFlags,
         _: u32,
+        _: bool,
         reply: ReplyEmpty,
     ) {
-        let set = |path: &Path| attributes::set_extended(path, name, value, flags);
+        let set = |path: &Path| attributes::set_extended(path, name, value, flags.bits());
         empty(self.0.change_attributes(request.pid(), id.0, set), reply);
     }
 
@@ -499,16 +496,18 @@ impl Filesystem for Kernel {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        kind: FileType,
+        mode: Mode,
+        _: Mode,
         device: u32,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
         self.0.record_maps();
-        let kind = SFlag::from_bits_truncate(mode);
-        let make = |path: &Path| Ok(mknod(path, kind, Mode::S_IRUSR, device.into())?);
+        let kind = type_bits(kind);
+        let make = |path: &Path| Ok(stat::mknod(path, kind, stat::Mode::S_IRUSR, device.into())?);
         entry(
             self.0.make(author, named(parent, name), owner, mode, make),
             reply,
@@ -520,9 +519,10 @@ impl Filesystem for Kernel {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
+        mode: Mode,
+        _: Mode,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
@@ -546,13 +546,15 @@ impl Filesystem for Kernel {
         name: &OsStr,
         target: &Path,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
         let author = self.0.author(request.pid());
         self.0.record_maps();
         let make = |path: &Path| std::os::unix::fs::symlink(target, path);
         entry(
-            self.0.make(author, named(parent, name), owner, 0, make),
+            self.0
+                .make(author, named(parent, name), owner, Mode::empty(), make),
             reply,
         );
     }
@@ -666,11 +668,12 @@ impl Filesystem for Kernel {
         request: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        _: u32,
-        flags: i32,
+        mode: Mode,
+        _: Mode,
+        OpenFlags(flags): OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let author = self.0.author(request.pid());
@@ -691,11 +694,12 @@ impl Filesystem for Kernel {
         &self,
         request: &Request,
         parent: INodeNo,
-        mode: u32,
-        _: u32,
-        flags: i32,
+        mode: Mode,
+        _: Mode,
+        OpenFlags(flags): OpenFlags,
         _: bool,
         owner: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
         let made = self
@@ -804,7 +808,7 @@ impl Filesystem for Kernel {
         handle: FileHandle,
         offset: u64,
         length: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
@@ -817,12 +821,15 @@ impl Filesystem for Kernel {
             Subject::File(id.0),
             reply
         );
-        let call = match mode & libc::FALLOC_FL_PUNCH_HOLE {
-            0 => Call::Write,
-            _ => Call::Free,
+        let call = if mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
+            Call::Free
+        } else {
+            Call::Write
         };
         or_reply!(self.fate(author, call, id.0).result(), reply);
-        let allocated = self.0.allocate(&opened, mode, offset..offset + length);
+        let allocated = self
+            .0
+            .allocate(&opened, mode.bits(), offset..offset + length);
         empty(allocated, reply);
     }
 
@@ -831,18 +838,17 @@ impl Filesystem for Kernel {
         _: &Request,
         _: INodeNo,
         handle: FileHandle,
-        offset: i64,
-        whence: i32,
+        offset: u64,
+        whence: Whence,
         reply: ReplyLseek,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
-        // The kernel answers all other seeks itself.
         let found = match whence {
-            libc::SEEK_HOLE => opened.cached.seek_hole(&opened.file, offset as u64),
-            _ => opened.cached.seek_data(&opened.file, offset as u64),
+            Whence::Hole => opened.cached.seek_hole(&opened.file, offset),
+            Whence::Data => opened.cached.seek_data(&opened.file, offset),
         };
         let found = or_reply!(found, reply);
-        reply.offset(found as i64);
+        reply.offset(found);
     }
 
     fn flush(&self, _: &Request, id: INodeNo, handle: FileHandle, _: LockOwner, reply: ReplyEmpty) {

@@ -172,7 +172,7 @@ impl Shim {
         let sooner = |nth: u64| (nth > 1).then_some(1);
         // If the error has already happened, nothing changes. Otherwise a restarted node would get
         // a second one.
-        let _ = (self.page.sync_error).fetch_update(Ordering::Relaxed, Ordering::Relaxed, sooner);
+        let _ = (self.page.sync_error).try_update(Ordering::Relaxed, Ordering::Relaxed, sooner);
     }
 
     /// Returns true if a sync is still going to fail.

@@ -98,7 +98,7 @@ impl Table {
     }
 
     fn parse(section: &[u8], text_at: u64, text: &[u8]) -> Option<Table> {
-        let mut words = section.chunks_exact(8);
+        let mut words = section.as_chunks::<8>().0.iter();
         let bytes = &section[8 * words.position(|word| word[1..] == MAGIC)?..];
         let version = match bytes[0] {
             0xfb => Version::Go2,

@@ -245,7 +245,7 @@ impl Night {
                 examined = self.position_of(&id);
                 if let Some(finding) = examined.map(|at| &mut self.findings[at]) {
                     count_experiment(finding, number, &mut record);
-                    repeated = Some(id).filter(|_| !finding.is_seen());
+                    repeated = (!finding.is_seen()).then_some(id);
                 }
             }
             Purpose::Audit {
@@ -429,7 +429,7 @@ fn follow_move(system: &mut String, systems: &[String]) {
 fn join_findings(ours: &mut Finding, mut theirs: Finding) {
     // Valid repeats count only since the latest sighting, and only for the plan that they ran.
     let rank = |finding: &Finding| {
-        let unseen_since = Some(finding.last.utc.clone()).filter(|_| !finding.is_seen());
+        let unseen_since = (!finding.is_seen()).then(|| finding.last.utc.clone());
         let faults = finding
             .examination
             .smallest()

@@ -109,7 +109,7 @@ pub fn combine(
         };
         has_power?;
         let has_links = file.flags.iter().any(|flag| flag.starts_with("--links="));
-        let links = Some(links).filter(|_| !has_links);
+        let links = (!has_links).then_some(links);
         let is_swarm = |faults: &&String| *faults == swarm::NAME && file.draws_workloads;
         let (drawn, named): (Vec<&String>, Vec<&String>) = file.faults.iter().partition(is_swarm);
         let any = DRAWN_WORKLOAD.to_owned();

@@ -296,7 +296,7 @@ fn cargo() -> Option<String> {
     let cargo = std::env::var_os("CARGO").map_or_else(|| PathBuf::from("cargo"), PathBuf::from);
     quiet(Command::new(cargo).arg("--version"))
         .then_some(())
-        .map_or(Some("install Rust 1.90 or newer".into()), |()| None)
+        .map_or(Some("install Rust 1.100 or newer".into()), |()| None)
 }
 
 /// Returns which program of an installed harness is missing; `None` if all are there.

@@ -167,8 +167,7 @@ impl<'a> Checks<'a> {
                 result = self.run(name, node)?;
             }
 
-            result.node =
-                Some(node.to_string()).filter(|_| nodes.len() > 1 && result.valid != Valid::Yes);
+            result.node = (nodes.len() > 1 && result.valid != Valid::Yes).then(|| node.to_string());
             if result.valid == Valid::No {
                 return Some(result);
             }

@@ -121,7 +121,9 @@ impl OldKeys<'_> {
         let mut positions = (rng.random_range(0..owed)..owed).chain((0..owed).cycle());
         let mut pace = Pace::new(self, node, nemesis);
 
-        for count in 1_u64.. {
+        let mut count: u64 = 0;
+        loop {
+            count += 1;
             let is_hurried = pace.wait().await;
 
             let turns = lock(&self.state).reads.turns;

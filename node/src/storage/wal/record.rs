@@ -121,8 +121,8 @@ pub fn decode(bytes: &[u8], segment: u64, offset: usize) -> Result<Record, Fault
     let payload = match header[12] {
         NOOP => Payload::Noop,
         COMMAND => Payload::Command(Arc::from(&record[HEADER..HEADER + length])),
-        CONFIGURATION => match postcard::take_from_bytes(&record[HEADER..HEADER + length]) {
-            Ok((configuration, [])) => Payload::Configuration(Arc::new(configuration)),
+        CONFIGURATION => match postcard::from_bytes_exact(&record[HEADER..HEADER + length]) {
+            Ok(configuration) => Payload::Configuration(Arc::new(configuration)),
             _ => {
                 return Err(Fault::Misplaced(
                     "the record's configuration is one that only a newer version can read",
@@ -154,7 +154,7 @@ fn payload(entry: &Entry) -> (u8, Cow<'_, [u8]>) {
         Payload::Command(command) => (COMMAND, Cow::Borrowed(command)),
         Payload::Configuration(configuration) => {
             // Serializing our own types into memory cannot fail.
-            let bytes = postcard::to_stdvec(configuration).unwrap_or_default();
+            let bytes = postcard::to_vec(configuration).unwrap_or_default();
             (CONFIGURATION, Cow::Owned(bytes))
         }
     }

@@ -432,7 +432,7 @@ impl Cluster {
             value: 1,
         };
         // Workloads with conditional transactions account for every revision of the store.
-        let write = Some(write).filter(|_| !self.speaks("conditional-txn"));
+        let write = (!self.speaks("conditional-txn")).then_some(write);
         // On a shared store, these commits would compete with those of the workload.
         let write = write.filter(|_| !self.commands.config.client.in_node);
         // A dump has this key too, and its insert would fail.

@@ -3,7 +3,6 @@
 //! A new write often frees a stuck node, and would hide the bug. A cluster that misses its time limit here has failed the
 //! check `recovery`, and plays no further sequence.
 
-use std::convert::Infallible;
 use std::time::Instant;
 
 use cluster::deployment::Reports;
@@ -95,7 +94,7 @@ impl Player<'_> {
                 }
                 tokio::select! {
                     agreed = recovery::wait(cluster, limit) => agreed?,
-                    never = self.keep_restoring(limit) => match never {},
+                    never = self.keep_restoring(limit) => never,
                 };
             }
             Ok(())
@@ -108,7 +107,7 @@ impl Player<'_> {
     }
 
     /// A node that only the old list has as a member cannot agree until it is added again.
-    async fn keep_restoring(&self, limit: Duration) -> Infallible {
+    async fn keep_restoring(&self, limit: Duration) -> ! {
         loop {
             tokio::time::sleep(self.stage.unit.mul_f64(BETWEEN_RESTORES)).await;
 

@@ -285,7 +285,7 @@ fn without_numbers(word: &str) -> String {
                 Some(end) => out.truncate(end),
                 None => out.push(NUMBER),
             }
-            after_number = Some(out.len()).filter(|_| ".:-,@/".contains(separator));
+            after_number = ".:-,@/".contains(separator).then_some(out.len());
         } else {
             out += run;
             after_number = None;

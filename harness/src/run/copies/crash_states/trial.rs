@@ -196,7 +196,7 @@ impl<'a> Bench<'a> {
         let order = Order {
             first: first.run(),
             past: &past,
-            judges: Some(&self.judges).filter(|_| attempt.runs_checks),
+            judges: attempt.runs_checks.then_some(&self.judges),
             sample: if attempt.load.is_some() {
                 SAMPLE * LARGER_SAMPLE
             } else {
