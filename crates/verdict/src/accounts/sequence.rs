@@ -1,17 +1,17 @@
 //! The sequence that a run played when it failed.
 
 use crate::accounts::Run;
-use records::faults::sequence::{CAST, Sequence};
+use records::faults::sequence::{CAST, SKIPPED, Sequence};
 use records::result::account::PlayedSequence;
 use records::result::failure::Detection;
+use records::run::injection::Injection;
 use records::run::observation;
 
 /// Returns the last sequence that began before a detection was certain. `None` if there was none.
 pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence> {
     let failed_ns = detection.certain_ns.or(detection.at_ns).unwrap_or(u64::MAX);
 
-    let begun = run.injections.iter();
-    let begun = Vec::from_iter(begun.filter(|injection| injection.planned_ns[0] <= failed_ns));
+    let begun = begun_until(&run.injections, failed_ns);
     let (last, earlier) = begun.split_last()?;
 
     // Other checks than those of replies may judge at the end of the run, whenever the cluster has failed.
@@ -33,4 +33,25 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
         had_ended,
         earlier: earlier.iter().filter(|earlier| earlier.was_drawn()).count(),
     })
+}
+
+/// Returns the faults that had begun at a moment. A sequence that was skipped only met the damage of an earlier sequence.
+fn begun_until(injections: &[Injection], moment_ns: u64) -> Vec<&Injection> {
+    let has_begun = |injection: &&Injection| {
+        injection.planned_ns[0] <= moment_ns && injection.parameters[SKIPPED] != true
+    };
+    injections.iter().filter(has_begun).collect()
+}
+
+#[test]
+fn a_sequence_that_took_no_step_is_not_blamed() {
+    let sequence = |id, is_skipped| Injection {
+        id,
+        planned_ns: [10 * id; 2],
+        parameters: serde_json::json!({ SKIPPED: is_skipped }),
+        ..Injection::default()
+    };
+    let injections = [sequence(0, false), sequence(1, true), sequence(2, false)];
+
+    assert_eq!(begun_until(&injections, 15), [&injections[0]]);
 }

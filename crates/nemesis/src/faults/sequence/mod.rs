@@ -160,6 +160,9 @@ struct PlannedSequence {
     /// The node that each letter got. A replay gives the letters anew, because it has its own leader.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     cast: BTreeMap<String, Named>,
+    /// See [`Played::skipped`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    skipped: bool,
     #[serde(skip)]
     played: Mutex<Played>,
 }
@@ -211,6 +214,7 @@ impl Injector for PlannedSequence {
             failover_ms: Millis::of(failover),
             situation: generated.situation,
             cast: BTreeMap::new(),
+            skipped: false,
             played: Mutex::default(),
         };
         sequence.planned(generated.form, &view.nodes)
@@ -237,6 +241,7 @@ impl Injector for PlannedSequence {
             cast: cast
                 .map(|(letter, node)| (letter.to_string(), Named(*node)))
                 .collect(),
+            skipped: played.skipped,
             played: Mutex::default(),
         };
         Some(sequence.planned(fault.shape().ok()?, &fault.targets))

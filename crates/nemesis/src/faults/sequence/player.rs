@@ -35,6 +35,8 @@ const MEMBERS_SETTLE: Duration = Duration::from_secs(6);
 #[derive(Default)]
 pub(super) struct Played {
     pub(super) cast: BTreeMap<Letter, NodeId>,
+    /// True if the cluster was not ready, so that no step was taken.
+    pub(super) skipped: bool,
     /// Names of the actions that have succeeded.
     pub(super) completed: BTreeSet<String>,
     /// Each action that may need its undo, and whether the action has succeeded.
@@ -136,6 +138,7 @@ impl<'a> Player<'a> {
     async fn play_with_ending(&mut self, steps: &'a [Step]) -> Result<(), String> {
         let began = Instant::now();
         if !self.agrees(began, Duration::ZERO).await {
+            lock(self.played).skipped = true;
             self.note_gap("the cluster was not ready for the sequence".into());
             return Ok(());
         }

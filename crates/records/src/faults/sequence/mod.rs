@@ -26,6 +26,8 @@ pub const STEPS: &str = "steps";
 
 /// The parameter of a recorded sequence that holds the node of each letter.
 pub const CAST: &str = "cast";
+/// The parameter of a recorded sequence that is true if the cluster was not ready, so that no step was taken.
+pub const SKIPPED: &str = "skipped";
 
 /// Steps in their order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
