@@ -301,6 +301,9 @@ const BUGS: &[Bug] = &[
         EXITED, "BOOT FAILED: Exception during startup: error:{case_clause,{ok,[]}} rabbit_feature_flags:try_to_read_enabled_feature_flags_list/0",
         ["{ok,[]}", "{ok,[a,b]}"]))
         .damaging("db/rabbit@10.77.0.3-feature_flags"),
+    bug("rabbitmq:replicas", RABBITMQ, "power-loss", Shows::Line(
+        EXITED, "BOOT FAILED: Exception during startup: exit:{error,enoent} rabbit_khepri:setup/1", ["enoent", "timeout"]))
+        .damaging("db/rabbit@10.77.0.2/coordination/rabbit@10.77.0.2/RABBITOF6SR58ZJ4JJ/config"),
     bug("rabbitmq", RABBITMQ, "kill", Shows::FirstStart(
         EXITED, "BOOT FAILED: {failed_to_start_child,ra_log_ets, {{badmatch, {error, {not_a_dets_file, \"names.dets\"}}},")),
     bug("rabbitmq", RABBITMQ, "disk-full", Shows::Line(
