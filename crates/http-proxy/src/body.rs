@@ -144,7 +144,9 @@ impl hyper::body::Body for Body {
     }
 
     fn is_end_stream(&self) -> bool {
-        self.gate.is_none()
+        // hyper sends nothing of a body that ends before its stated length.
+        self.cut.is_none()
+            && self.gate.is_none()
             && self.held.is_empty()
             && self.rest.as_ref().is_none_or(Incoming::is_end_stream)
     }
