@@ -63,7 +63,32 @@ pub(crate) fn functions<'a, R: ReadRef<'a>>(elf: &Elf<'a, R>) -> Vec<(Range<u64>
 /// Returns the name in a symbol of Rust, without its hash.
 pub(crate) fn demangle_rust(symbol: &str) -> Option<String> {
     let name = rustc_demangle::try_demangle(symbol).ok()?;
-    Some(format!("{name:#}"))
+    let name = format!("{name:#}");
+    Some(without_brackets_of_type(&name).unwrap_or(name))
+}
+
+/// Turns `<db::Log>::sync` into `db::Log::sync`. The mangling scheme v0 gives the first form, and the legacy scheme the
+/// second. A user's pattern must match with every compiler. `None` for any other name, such as that of a trait's method.
+fn without_brackets_of_type(name: &str) -> Option<String> {
+    let inner = name.strip_prefix('<')?;
+    let mut depth = 0;
+
+    for (at, sign) in inner.char_indices() {
+        let (own_type, rest) = inner.split_at(at);
+        match sign {
+            '<' => depth += 1,
+            '>' if own_type.ends_with('-') => {}
+            '>' if depth > 0 => depth -= 1,
+            '>' => {
+                return own_type
+                    .contains("::")
+                    .then(|| [own_type, &rest[1..]].concat());
+            }
+            _ if depth > 0 || sign.is_alphanumeric() || "_:".contains(sign) => {}
+            _ => return None,
+        }
+    }
+    None
 }
 
 /// Returns the name in a symbol of C++, without its parameters.
@@ -113,4 +138,26 @@ pub(crate) fn file_name(path: &str) -> &str {
         .next()
         .unwrap_or(path)
         .trim_end_matches(" (deleted)")
+}
+
+#[test]
+fn a_method_has_one_name_in_both_mangling_schemes() {
+    for symbol in [
+        "_RNvMC2dbNtC2db3Log4sync",
+        "_ZN2db3Log4sync17h0123456789abcdefE",
+    ] {
+        assert_eq!(demangle_rust(symbol).unwrap(), "db::Log::sync");
+    }
+
+    let generic = without_brackets_of_type("<db::Log<fn() -> u8>>::sync::<u8>");
+    assert_eq!(generic.unwrap(), "db::Log<fn() -> u8>::sync::<u8>");
+
+    for other in [
+        "<db::Log as Drop>::drop",
+        "<[db::Key]>::sort",
+        "<u8>::pow",
+        "db::open",
+    ] {
+        assert_eq!(without_brackets_of_type(other), None, "{other}");
+    }
 }
