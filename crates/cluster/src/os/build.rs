@@ -28,7 +28,7 @@ pub fn carry(system_files: Carried) {
 pub fn programs() -> Option<PathBuf> {
     let own = env::current_exe().ok()?;
     let folder = own.parent()?;
-    let built_here = folder.join(".fingerprint").is_dir();
+    let built_here = folder.join(".cargo-lock").exists();
     (!built_here).then(|| folder.to_path_buf())
 }
 

@@ -192,6 +192,8 @@ impl Store {
             self.bucket
                 .complete_multipart_upload(Some(&self.credentials), key, &id, etags);
         let body = complete.clone().body();
+        let body =
+            body.map_err(|error| Failure::NotDone(format!("cannot list the parts: {error}")))?;
         let reply = send(&mut self.http, complete, condition, body.into()).await?;
 
         // Servers send spaces while they work, and may never get to the result.
