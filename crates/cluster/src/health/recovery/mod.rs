@@ -156,18 +156,30 @@ pub fn asked(cluster: &Cluster) -> Option<Vec<String>> {
     (!others.is_empty()).then(|| asked.iter().map(ToString::to_string).collect())
 }
 
-/// Position that the leader had when it was first seen, with its name and term. Its present position would
-/// be no goal, because many databases write in the background.
+/// Position that the leader had when it was first seen. Its present position would be no goal, because many databases
+/// write in the background.
 #[derive(Default)]
-struct Goal(Option<((NodeId, u64), u64)>);
+struct Goal {
+    /// The nodes that claimed to lead at that time, with their terms.
+    claims: Vec<(NodeId, u64)>,
+    /// The leader and its position.
+    target: Option<(NodeId, u64)>,
+}
 
 impl Goal {
     /// Names a node that has not reached the goal. `None` if all have.
     fn behind(&mut self, statuses: &[(NodeId, NodeStatus)]) -> Option<Problem> {
-        let (leader, leads) = leader(statuses)?;
-        let reign = (*leader, leads.term);
-        self.0.take_if(|(known, _)| *known != reign);
-        let (_, goal) = *self.0.get_or_insert((reign, leads.last));
+        let leaders = statuses.iter().filter(|(_, status)| status.role.leads());
+        let claims = Vec::from_iter(leaders.clone().map(|(node, status)| (*node, status.term)));
+
+        if claims != self.claims {
+            // Without terms, a deposed leader looks like its successor, and every node has reached its old position.
+            let furthest = leaders.max_by_key(|(_, status)| (status.term, status.last));
+            self.target = furthest.map(|(node, status)| (*node, status.last));
+            self.claims = claims;
+        }
+
+        let (leader, goal) = self.target?;
         let (node, status) = statuses.iter().find(|(_, status)| status.last < goal)?;
         let words = format!(
             "{node} has not caught up with {leader}: it is at position {} of {goal}",
@@ -332,6 +344,10 @@ mod tests {
         );
         let other_leader = [at(1, "follower", 20), at(2, "leader", 30)];
         assert!(goal.behind(&other_leader).is_some());
+
+        let deposed_leader = [at(1, "leader", 40), at(2, "leader", 30)];
+        let said = goal.behind(&deposed_leader);
+        assert!(said.unwrap().words.contains("n2 has not caught up with n1"));
     }
 
     #[test]
