@@ -15,11 +15,8 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
     let (last, earlier) = begun.split_last()?;
 
     // Other checks than those of replies may judge at the end of the run, whenever the cluster has failed.
-    let replied_ns = detection.at_ns.filter(|_| detection.wrong.is_some());
-    let had_ended = last
-        .healed_ns
-        .zip(replied_ns)
-        .is_some_and(|([_, end_ns], replied_ns)| end_ns < replied_ns);
+    let had_ended =
+        detection.wrong.is_some() && last.healed_ns.is_some_and(|[_, end_ns]| end_ns < failed_ns);
 
     let names = run.names();
     let cast = last.parameters[CAST].as_object().into_iter().flatten();

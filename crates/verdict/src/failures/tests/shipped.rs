@@ -277,6 +277,7 @@ const BUGS: &[Bug] = &[
         .damaging("db/#ib_16384_0.dblwr"),
 
     bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")),
+    bug("nats", ["2.9.10", "2.10.0"], "kill", LOSS),
     bug("nats", ["2.9.10", "2.10.0"], "partition", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")),
     bug("nats:safe-stream", ["2.10.27", "2.11.0"], "partition", Shows::Symptom(Class::LostWrite, "native-queue", "lost message")),
     bug("nats:safe-stream", NATS, "clock-skew", Shows::Symptom(Class::NoRecovery, "recovery", "messages are held back")),
