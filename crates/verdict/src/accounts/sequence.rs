@@ -1,7 +1,7 @@
 //! The sequence that a run played when it failed.
 
 use crate::accounts::Run;
-use records::faults::sequence::{CAST, SKIPPED, Sequence};
+use records::faults::sequence::{CAST, SKIPPED, STEPS, Sequence};
 use records::result::account::PlayedSequence;
 use records::result::failure::Detection;
 use records::run::injection::Injection;
@@ -32,23 +32,32 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
     })
 }
 
-/// Returns the faults that had begun at a moment. A sequence that was skipped only met the damage of an earlier sequence.
+/// Returns the sequences that had begun at a moment, without the operator's repairs between them. A sequence that was
+/// skipped only met the damage of an earlier sequence.
 fn begun_until(injections: &[Injection], moment_ns: u64) -> Vec<&Injection> {
     let has_begun = |injection: &&Injection| {
-        injection.planned_ns[0] <= moment_ns && injection.parameters[SKIPPED] != true
+        injection.planned_ns[0] <= moment_ns
+            && injection.parameters[STEPS].is_string()
+            && injection.parameters[SKIPPED] != true
     };
     injections.iter().filter(has_begun).collect()
 }
 
 #[test]
-fn a_sequence_that_took_no_step_is_not_blamed() {
+fn neither_a_skipped_sequence_nor_a_repair_is_blamed() {
     let sequence = |id, is_skipped| Injection {
         id,
         planned_ns: [10 * id; 2],
-        parameters: serde_json::json!({ SKIPPED: is_skipped }),
+        parameters: serde_json::json!({ STEPS: "cut A", SKIPPED: is_skipped }),
         ..Injection::default()
     };
-    let injections = [sequence(0, false), sequence(1, true), sequence(2, false)];
+    let repair = Injection::default();
+    let injections = [
+        sequence(0, false),
+        repair,
+        sequence(1, true),
+        sequence(2, false),
+    ];
 
     assert_eq!(begun_until(&injections, 15), [&injections[0]]);
 }

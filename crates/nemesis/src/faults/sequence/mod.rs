@@ -23,6 +23,7 @@ use cluster::deployment::actions::{
 };
 use console::closest::no_such;
 use records::faults::sequence::{Form, STEPS, Sequence, Step};
+use sandbox::links::LinkBackend;
 use stdx::sync::lock;
 
 use super::prelude::*;
@@ -50,10 +51,6 @@ pub const SEQUENCE: Fault = Fault {
     ..Fault::of::<PlannedSequence>()
 };
 
-/// The reason why a sequence with blocked links was not played.
-const NO_TRAFFIC: &str =
-    "no message met a blocked link; nodes that advertise their own addresses need --links packets";
-
 const GENERATED_FORMS: &[&str] = Form::WORDS.split_at(Form::Given as usize).0;
 
 /// Plays the steps of a scenario while the workload runs. The faults stay in force, and the scenario heals them.
@@ -79,6 +76,16 @@ fn has_action(view: &View, name: &str) -> bool {
             && services.all(|service| action.runs_on(service))
             && (may_change_members || !OF_MEMBERS.contains(&name))
     })
+}
+
+/// Returns the reason why a sequence with blocked links was not played.
+fn no_traffic(cluster: &Cluster) -> String {
+    let advice = if cluster.addresses().way() == LinkBackend::Packets {
+        "add a write or a wait while it is blocked"
+    } else {
+        "nodes that advertise their own addresses need --links packets"
+    };
+    format!("no message met a blocked link; {advice}")
 }
 
 /// Returns true if a step can take the vote of a node.
@@ -261,7 +268,7 @@ impl Injector for PlannedSequence {
             .steps
             .iter()
             .any(|step| matches!(step, Step::Block(..)));
-        let missed_links = (blocks_links && traffic.is_empty()).then(|| NO_TRAFFIC.into());
+        let missed_links = (blocks_links && traffic.is_empty()).then(|| no_traffic(cluster));
 
         let mut clauses = stage::describe_harms(&cluster.harms_of(fault.id));
         clauses.extend(traffic);
