@@ -269,6 +269,8 @@ const BUGS: &[Bug] = &[
 
     bug("mysql-group", ["8.4.2", "9.0.0"], "rejoin", LOSS)
         .after("This member could not reach a majority of the members for more than 5 seconds."),
+    bug("mysql-group", ["8.4.2", "9.0.0"], "power-loss", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind"))
+        .after("Unable to use replica's temporary directory /n3 - Can't create/write to file '/n3/SQL_LOAD-1' (OS errno 17 - File exists)"),
     bug("mysql-group", ["9.6.0", "9.7.0"], "power-loss", TORN_TRX_SYS).damaging("db/ibdata1"),
     bug("mysql-single", ["9.6.0", "9.7.0"], "power-loss", TORN_TRX_SYS).damaging("db/ibdata1"),
     bug("mysql-single", ["8.4.2", "9.0.0"], "power-loss", Shows::Line(
