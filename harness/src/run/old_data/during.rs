@@ -135,7 +135,7 @@ impl OldKeys<'_> {
             let has_answered = self.read_one(&mut reader, position).await;
 
             let size = reader.batch_size() as usize;
-            if has_answered && is_hurried && size > 1 && count % READS_PER_BATCH == 0 {
+            if has_answered && is_hurried && size > 1 && count.is_multiple_of(READS_PER_BATCH) {
                 let next: Vec<u32> = positions.by_ref().take(size).collect();
                 self.read_many(&mut reader, next).await;
             }
