@@ -352,6 +352,10 @@ const BUGS: &[Bug] = &[
         ["current", "accepted"])),
     bug("zookeeper", ZOOKEEPER, "kill", Shows::Line(
         EXITED, "Unable to load database on disk: java.io.IOException: Found null in /n2/version-2/currentEpoch.tmp", [".tmp", ""])),
+    bug("zookeeper", ["3.8.0", "3.9.0"], "power-loss", Shows::Line(
+        EXITED, "Unable to load database on disk: java.io.IOException: The accepted epoch, 1 is less than the current epoch, 2",
+        ["less", "greater"]))
+        .damaging("version-2/acceptedEpoch"),
     bug("zookeeper", ["3.9.2", "3.9.3"], "kill", Shows::Line(
         EXITED, "Unable to load database on disk: java.io.EOFException", ["EOF", "IO"])),
     bug("zookeeper", ZOOKEEPER, "power-loss", Shows::Line(
