@@ -69,6 +69,17 @@ fn many_writes_to_a_node_that_is_cut_off_leave_clients_for_the_majority() {
 }
 
 #[test]
+fn a_short_sequence_at_a_low_rate_has_enough_operations() {
+    let directory = directory_with(&[("steps.toml", &schedule("cut B; write at A"))]);
+
+    run(
+        directory.path(),
+        &format!("{SMALL} --rate 60 --schedule steps.toml"),
+    )
+    .expect(0, &["played: 1 sequence"]);
+}
+
+#[test]
 fn wrong_steps_are_refused_before_a_node_starts() {
     for (steps, words) in [
         ("cut A; hael", "did you mean 'heal'?"),

@@ -21,6 +21,9 @@ const QUIET: Duration = Duration::from_millis(300);
 /// Time for which `--measure-peak` lifts the rate limit.
 const PEAK: Duration = Duration::from_secs(1);
 
+/// Most further rounds of the workload in a run whose sequences have left too few operations.
+const MOST_EXTRA_ROUNDS: u32 = 5;
+
 /// The allowances of a recovery. The default fits a cluster that has just started.
 #[derive(Default)]
 pub(in crate::run) struct Options<'a> {
@@ -177,6 +180,9 @@ async fn wait(
         Writes::Fail(problem) => return Err(problem),
     };
 
+    if plan.stimulus.plays_sequences() && clients.has_load() {
+        has_worked |= complete_operations(testbed, clients).await;
+    }
     if options.measures_peak && clients.has_load() {
         measure_peak(testbed, clients).await;
         has_worked = true;
@@ -191,6 +197,21 @@ async fn wait(
         recovery::wait(cluster, limit).await?;
     }
     Ok(after)
+}
+
+/// Lets the clients work until the verdict has enough operations, because a short sequence orders only a few. Returns
+/// true if they have worked.
+async fn complete_operations(testbed: Testbed<'_>, clients: &Clients) -> bool {
+    let least = testbed.workload().map_or(0, |workload| workload.least());
+    let rate = testbed.plan.stimulus.rate;
+
+    let mut rounds = 0;
+    while rounds < MOST_EXTRA_ROUNDS && clients.totals().ok.load(Relaxed) < least {
+        let end = Instant::now() + TAIL;
+        clients.run_load(end, Pace::ClosedLoop { rate }).await;
+        rounds += 1;
+    }
+    rounds > 0
 }
 
 /// Never returns. A removal with an unknown outcome may be committed only during the recovery.
