@@ -77,7 +77,7 @@ pub async fn restore(cluster: &Cluster, bound: Duration) -> Result<u32, String> 
                 continue;
             }
             let names: Vec<String> = missing.iter().map(NodeId::to_string).collect();
-            out = format!("{} do not vote", names.join(", "));
+            out = format!("the voters lack {}", names.join(", "));
             // Add all nodes as learners before promoting any. They catch up while others are added. Some databases
             // admit only one learner, so a refusal leads to the next change.
             let (learners, absent): (Vec<NodeId>, _) = missing

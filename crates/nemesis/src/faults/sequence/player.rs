@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Instant;
 
-use cluster::deployment::actions::{OF_MEMBERS, SET_VOTERS, Scope, TRANSFER_LEADER};
+use cluster::deployment::actions::{
+    DEMOTE_MEMBER, OF_MEMBERS, REMOVE_MEMBER, SET_VOTERS, Scope, TRANSFER_LEADER,
+};
 use records::faults::sequence::{
     Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step,
 };
@@ -362,20 +364,31 @@ impl<'a> Player<'a> {
         let must_work = has_no_fault && !lock(self.played).completed.contains(action);
         let began = Instant::now();
 
-        // Time cures neither a request at a follower nor a list of voters that the database cannot reach in one change.
-        let may_be_early = OF_MEMBERS.contains(&action)
-            && action != SET_VOTERS
-            && nodes.contains(&self.cast.leader());
-
         while let Some(error) = self.try_action(action, &nodes, &targets, is_hurried).await {
             if !must_work {
                 return;
             }
-            if !may_be_early || began.elapsed() > MEMBERS_SETTLE {
+            if !self.may_be_early(action, &nodes) || began.elapsed() > MEMBERS_SETTLE {
                 return self.note_gap(format!("{action} failed before any fault: {error}"));
             }
             tokio::time::sleep(MEMBERS_SETTLE / 20).await;
         }
+    }
+
+    /// Returns true if the database may accept a refused change of members later.
+    ///
+    /// Time does not help a request at a follower, a list of voters that the database cannot reach in one change, or a
+    /// removal that an earlier change of this sequence may have made obsolete.
+    fn may_be_early(&self, action: &str, nodes: &[NodeId]) -> bool {
+        let follows_change = OF_MEMBERS
+            .iter()
+            .any(|name| lock(self.played).completed.contains(*name));
+        let may_be_obsolete = follows_change && [DEMOTE_MEMBER, REMOVE_MEMBER].contains(&action);
+
+        OF_MEMBERS.contains(&action)
+            && action != SET_VOTERS
+            && !may_be_obsolete
+            && nodes.contains(&self.cast.leader())
     }
 
     /// Returns the last error, if the action has failed at a node before its deadline.
