@@ -182,6 +182,13 @@ impl<'a> Draft<'a> {
         self.absent = Some((victims, absence));
     }
 
+    /// Blocks the link between a follower and the leader of a whole cluster.
+    pub(super) fn separate_from_leader(&mut self, follower: Role) {
+        let step = Step::Block(self.means(), Links::Between(self.leader, follower));
+        self.steps.push(step);
+        self.absent = Some((vec![follower], Absence::OneLink));
+    }
+
     pub(super) fn means(&mut self) -> Means {
         self.pick(&[(Means::Cut, 4), (Means::Reset, 3), (Means::Hold, 3)])
     }

@@ -3,7 +3,7 @@
 //! Most published bugs of replication need one node whose state has become stale, and then a majority that depends on
 //! that node. A write in between often repairs the state, so many sequences have none there.
 
-use records::faults::sequence::{Control, Event, Form, Links, Means, Role, Sequence, Step};
+use records::faults::sequence::{Control, Event, Form, Links, Means, Role, Roles, Sequence, Step};
 
 use super::Generated;
 use super::draft::{A, Absence, Draft, Happening};
@@ -45,14 +45,17 @@ pub(super) enum Situation {
     Failover,
     /// A node that lags returns to a working majority.
     CatchUp,
+    /// A follower that misses the leader starts an election, while the leader still has a majority.
+    Challenge,
     /// One of the events, on a whole cluster.
     Of(Happening),
 }
 
-const SITUATIONS: [(Situation, u32); 8] = [
+const SITUATIONS: [(Situation, u32); 9] = [
     (Situation::Rejoin, 6),
     (Situation::Failover, 6),
     (Situation::CatchUp, 3),
+    (Situation::Challenge, 2),
     (Situation::Of(Happening::Transfer), 2),
     (Situation::Of(Happening::MemberChange), 1),
     (Situation::Of(Happening::Writes), 1),
@@ -77,7 +80,8 @@ impl Draft<'_> {
             Situation::Of(happening) => {
                 self.can(*happening) && !self.is_silent(&format!("{situation:?}"))
             }
-            _ => true,
+            Situation::Challenge => !self.is_silent(&format!("{situation:?}")),
+            Situation::Rejoin | Situation::Failover | Situation::CatchUp => true,
         });
         self.pick(&situations)
     }
@@ -129,7 +133,14 @@ impl Draft<'_> {
                 for _ in 0..if round == 1 { events } else { events / 2 } {
                     self.happen(leader, &at_old_leader);
                 }
-                if round < rounds && self.chance(0.5) {
+                if absence == Absence::Isolated && self.repertoire.may_pause && self.chance(0.15) {
+                    self.pause_until_replaced(leader);
+
+                    // The reads after the last step are a test by themselves, and short sequences come first.
+                    if self.chance(0.5) {
+                        return;
+                    }
+                } else if round < rounds && self.chance(0.5) {
                     self.maybe_restart_absent(leader);
                 }
             }
@@ -147,6 +158,22 @@ impl Draft<'_> {
                 self.let_return();
             }
         }
+    }
+
+    /// Pauses a leader that is cut off, until its successor serves. A leader that is only paused hears of its successor as
+    /// soon as it resumes, so it rarely answers a request in its old role.
+    fn pause_until_replaced(&mut self, leader: Role) {
+        self.steps
+            .push(Step::Process(Control::Pause, leader.into()));
+        self.wait_for(Event::Service);
+
+        // By now, the role `leader` stands for the successor.
+        let paused = if leader == Role::Leader {
+            Roles::All
+        } else {
+            leader.into()
+        };
+        self.steps.push(Step::Process(Control::Resume, paused));
     }
 
     /// Lets the absent nodes return for a while, so that they take over a part of the majority's state.
@@ -195,7 +222,11 @@ impl Draft<'_> {
         }
 
         let ends = self.provoke(situation);
-        let remaining = self.interrupt(&format!("{situation:?}"), ends);
+        let name = format!("{situation:?}");
+        if situation == Situation::Challenge && self.chance(0.7) {
+            return self.interrupt_by_cutting_off_leader(&name, ends);
+        }
+        let remaining = self.interrupt(&name, ends);
 
         // The node that was absent returns into the next election, and a fault can interrupt that election too.
         let has_returned = matches!(situation, Situation::Failover | Situation::Rejoin);
@@ -207,6 +238,14 @@ impl Draft<'_> {
             }
         }
         self.let_majority_work();
+    }
+
+    /// Waits for a message between two followers, and cuts off the leader. If their election succeeds, the cluster has two
+    /// leaders, long before a timeout could have ended the role of the first.
+    fn interrupt_by_cutting_off_leader(&mut self, situation: &str, [first, second]: [Role; 2]) {
+        self.wait_for_message(situation, first, second);
+        self.take_away(vec![A], Absence::Isolated);
+        self.wait_for(Event::Service);
     }
 
     /// Waits for a message between two nodes, and makes one of them absent. Returns the other node.
@@ -263,6 +302,11 @@ impl Draft<'_> {
                 self.lose_leader();
                 let first = self.node_beside(&[A]);
                 [first, self.node_beside(&[A, first])]
+            }
+            Situation::Challenge => {
+                let challenger = self.follower();
+                self.separate_from_leader(challenger);
+                [challenger, self.follower()]
             }
             Situation::Of(Happening::Writes) => {
                 self.write(A);

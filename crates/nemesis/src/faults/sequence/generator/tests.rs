@@ -78,6 +78,23 @@ fn sequences_use_all_that_the_database_offers_and_nothing_else() {
 }
 
 #[test]
+fn early_sequences_read_at_a_leader_that_is_replaced_before_its_timeouts_expire() {
+    let all = many(&view(3, ACTIONS), 300);
+    let texts = Vec::from_iter(all.iter().map(|generated| generated.sequence.to_string()));
+
+    let resumes_while_cut_off = " A; pause A; wait for service; resume A";
+    let is_challenged = |text: &String| {
+        text.contains("between A and B; wait for message") && text.ends_with(" A; wait for service")
+    };
+    assert!(
+        texts
+            .iter()
+            .any(|text| text.contains(resumes_while_cut_off))
+    );
+    assert!(texts.iter().any(is_challenged));
+}
+
+#[test]
 fn no_sequence_takes_down_more_nodes_than_the_user_allows() {
     let mut view = view(3, ACTIONS);
     view.most_down = MaxDown::Nodes(0);
