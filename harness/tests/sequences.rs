@@ -57,6 +57,30 @@ fn an_action_that_fails_at_a_node_with_a_majority_leaves_the_run_unknown() {
 }
 
 #[test]
+#[ignore = "a live run"]
+fn live_a_wait_in_given_steps_that_reaches_its_time_limit_leaves_the_run_unknown() {
+    let directory = directory_with(&[("steps.toml", &schedule("crash B+C; wait for service"))]);
+
+    run(directory.path(), &format!("{SMALL} --schedule steps.toml"))
+        .expect(2, &["'wait for service' reached its time limit"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_given_action_that_succeeds_without_an_effect_leaves_the_run_unknown() {
+    let steps = schedule("run transfer-leader at A for B; cut C; write at A");
+    let request = "request = \"POST /v1/admin/transfer\"\nbody = '{\"to\":\"{target.name}\"}'";
+    let system = node_system().replace(request, "command = ['true', '{target.name}']");
+    let directory = directory_with(&[("steps.toml", &steps), ("system.toml", &system)]);
+
+    run(
+        directory.path(),
+        &format!("{SMALL} --schedule steps.toml --system system.toml"),
+    )
+    .expect(2, &["transfer-leader failed at a node with a majority"]);
+}
+
+#[test]
 fn many_writes_to_a_node_that_is_cut_off_leave_clients_for_the_majority() {
     let steps = schedule("cut A; write 300 at A; wait for service");
     let directory = directory_with(&[("steps.toml", &steps), ("system.toml", &node_system())]);

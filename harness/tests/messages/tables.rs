@@ -184,7 +184,7 @@ fn flag(flag: &clap::Arg) -> [String; 3] {
 
 #[test]
 fn flags() {
-    let mut text = String::from("`ordeal COMMAND --help` explains each flag of a command.\n");
+    let mut text = String::from("`ordeal COMMAND --help` prints the flags of one command.\n");
     let all = Cli::command();
     let run = all.find_subcommand("run").expect("a command");
     let of_run: Vec<_> = run.get_arguments().map(flag).collect();
@@ -206,11 +206,6 @@ fn flags() {
             let shared = shared.iter().filter_map(|one| one.get_long());
             let shared = names(shared.map(|long| format!("--{long}")));
             text += &format!("It shares these flags with [a run](#ordeal-run): {shared}.\n");
-        }
-        if !["run", "campaign"].contains(&name) && !flags.is_empty() {
-            let own: Vec<String> = flags.iter().map(|one| flag(one)[0].clone()).collect();
-            text += &format!("It takes {}.\n", own.join(", "));
-            continue;
         }
         for group in flags.chunk_by(|one, next| one.get_help_heading() == next.get_help_heading()) {
             if let Some(heading) = group[0].get_help_heading() {

@@ -33,6 +33,13 @@ enum Problem {
     NoEffect(String),
 }
 
+impl Problem {
+    fn into_text(self) -> String {
+        let (Problem::Failed(text) | Problem::NoEffect(text)) = self;
+        text
+    }
+}
+
 /// What an action changes if it works.
 #[derive(Debug, PartialEq)]
 enum Reading {
@@ -184,7 +191,16 @@ impl<'a> ActionControl<'a> {
         let result = self.measure(name, scope).await;
         self.observe(name, scope.node, successor, began, result.as_ref().err());
 
-        result.map_err(|(Problem::Failed(text) | Problem::NoEffect(text))| text)
+        result.map_err(Problem::into_text)
+    }
+
+    /// Like [`Self::perform`], but leaves no evidence for the check `calm`. On a cluster without load, a correct action
+    /// may find nothing to change.
+    ///
+    /// # Errors
+    /// The action failed, or changed nothing within its time limit.
+    pub async fn perform_unjudged(self, name: &str, scope: &mut Scope) -> Result<String, String> {
+        self.measure(name, scope).await.map_err(Problem::into_text)
     }
 
     /// Records the end of an action, for the check `calm`.

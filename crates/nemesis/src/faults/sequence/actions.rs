@@ -21,6 +21,15 @@ pub(super) struct Actions<'a> {
     started: mpsc::UnboundedSender<BoxFuture<'a, ()>>,
 }
 
+/// The point at which an action counts as done.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum DoneWhen {
+    /// Its command or request has succeeded.
+    Succeeded,
+    /// Its probe or the nodes' statuses have also shown its effect.
+    EffectShown,
+}
+
 /// The end of an action, with its error.
 pub(super) type Ending = oneshot::Receiver<Result<(), String>>;
 
@@ -51,7 +60,13 @@ impl<'a> Actions<'a> {
     }
 
     /// Sends an action to exactly this node, whether it leads or not.
-    pub(super) fn start(&self, name: &'a str, node: NodeId, targets: Vec<NodeId>) -> Ending {
+    pub(super) fn start(
+        &self,
+        name: &'a str,
+        node: NodeId,
+        targets: Vec<NodeId>,
+        done_when: DoneWhen,
+    ) -> Ending {
         let Actions {
             cluster, played, ..
         } = *self;
@@ -59,7 +74,7 @@ impl<'a> Actions<'a> {
 
         // Neither receiver is needed any more if a send fails.
         let _ = self.started.send(Box::pin(async move {
-            let result = run(cluster, played, name, node, targets).await;
+            let result = run(cluster, played, name, node, targets, done_when).await;
             match &result {
                 Ok(()) => drop(lock(played).completed.insert(name.into())),
                 Err(error) => drop(lock(played).errors.insert(name.into(), error.clone())),
@@ -76,6 +91,7 @@ async fn run(
     name: &str,
     node: NodeId,
     targets: Vec<NodeId>,
+    done_when: DoneWhen,
 ) -> Result<(), String> {
     let actions = cluster.actions();
     let target = targets.first().copied().unwrap_or(node);
@@ -92,7 +108,10 @@ async fn run(
         }
         _ => {
             let mut scope = actions.scope(node, target).await;
-            let result = actions.act(name, &mut scope).await;
+            let result = match done_when {
+                DoneWhen::Succeeded => actions.act(name, &mut scope).await,
+                DoneWhen::EffectShown => actions.perform_unjudged(name, &mut scope).await.map(drop),
+            };
 
             // An action that has timed out may still have had its effect.
             lock(played)

@@ -23,12 +23,13 @@ const RESTORES: u32 = 4;
 const BETWEEN_RESTORES: f64 = 3.0;
 
 impl Player<'_> {
-    /// Heals all faults of a sequence that has lasted this long, and reads all its writes at every node.
+    /// Heals all faults of a sequence, and reads all its writes at every node.
     ///
     /// # Errors
     /// A node cannot be started.
-    pub(super) async fn end(&mut self, lasted: Duration) -> Result<(), String> {
+    pub(super) async fn end(&mut self) -> Result<(), String> {
         let cluster = self.stage.cluster;
+        let backoff = self.backoff();
 
         self.heal_links();
         for node in std::mem::take(&mut self.cast.stopped) {
@@ -42,10 +43,6 @@ impl Player<'_> {
             let _ = ending.await;
         }
         actions::undo(cluster, self.played).await;
-
-        // TCP may stay silent for as long as a link was cut.
-        let has_packets = cluster.addresses().way() == LinkBackend::Packets;
-        let backoff = lasted.min(LONGEST_BACKOFF) * u32::from(has_packets);
 
         let healed = Instant::now();
         if !self.agrees(healed, backoff).await {
@@ -61,6 +58,12 @@ impl Player<'_> {
             self.give_up(problem, healed);
         }
         Ok(())
+    }
+
+    /// Returns the extra time that a recovery gets, because TCP may stay silent for as long as a link was cut.
+    pub(super) fn backoff(&self) -> Duration {
+        let has_packets = self.stage.cluster.addresses().way() == LinkBackend::Packets;
+        self.began.elapsed().min(LONGEST_BACKOFF) * u32::from(has_packets)
     }
 
     /// Waits until all nodes vote, follow one leader and have caught up, as far as they report that. Returns false if

@@ -59,7 +59,14 @@ const GENERATED_FORMS: &[&str] = Form::WORDS.split_at(Form::Given as usize).0;
 /// A node cannot be killed, paused or started.
 pub(super) async fn play_under_load(stage: Stage<'_>, steps: &str) -> Result<(), String> {
     let sequence: Sequence = steps.parse()?;
-    player::play(stage, &sequence, Load::Workload, &Mutex::default()).await
+    player::play(
+        stage,
+        &sequence,
+        Form::Given,
+        Load::Workload,
+        &Mutex::default(),
+    )
+    .await
 }
 
 /// Returns true if a step can run this action at the nodes of the view.
@@ -233,7 +240,8 @@ impl Injector for PlannedSequence {
 
     async fn act(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
         let stage = Stage::new(cluster, fault, &self.props, self.failover_ms).await;
-        player::play(stage, &self.steps, Load::Ordered, &self.played).await
+        let form = fault.shape()?;
+        player::play(stage, &self.steps, form, Load::Ordered, &self.played).await
     }
 
     fn as_acted(&self, _: &Cluster, fault: &Active) -> Option<Planned<Self>> {

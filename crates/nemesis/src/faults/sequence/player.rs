@@ -8,13 +8,13 @@ use cluster::deployment::actions::{
     DEMOTE_MEMBER, OF_MEMBERS, REMOVE_MEMBER, SET_VOTERS, Scope, TRANSFER_LEADER,
 };
 use records::faults::sequence::{
-    Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step,
+    Control, Event, Form, Letter, Links, Means, Role, Roles, Sequence, Step,
 };
 use sandbox::links::{LinkId, MessageWatch};
 use stdx::sync::lock;
 use tokio::time::timeout_at;
 
-use super::actions::{Actions, Ending};
+use super::actions::{Actions, DoneWhen, Ending};
 use super::cast::Cast;
 use super::clients::Clients;
 use crate::faults::prelude::*;
@@ -84,7 +84,10 @@ pub(super) enum Load {
 
 /// A sequence in progress.
 pub(super) struct Player<'a> {
-    load: Load,
+    pub(super) load: Load,
+    /// True if the steps were given. Their author relies on each step, while the generator only guesses what can happen.
+    pub(super) is_given: bool,
+    pub(super) began: Instant,
     pub(super) stage: Stage<'a>,
     pub(super) cast: Cast<'a>,
     pub(super) clients: Clients<'a>,
@@ -106,6 +109,7 @@ pub(super) struct Player<'a> {
 pub(super) async fn play<'a>(
     stage: Stage<'a>,
     sequence: &'a Sequence,
+    form: Form,
     load: Load,
     played: &'a Mutex<Played>,
 ) -> Result<(), String> {
@@ -114,6 +118,8 @@ pub(super) async fn play<'a>(
 
     let mut player = Player {
         load,
+        is_given: form == Form::Given,
+        began: Instant::now(),
         cast: Cast::new(cluster, stage.nodes.clone()),
         stage,
         clients: Clients::new(cluster),
@@ -138,8 +144,7 @@ pub(super) async fn play<'a>(
 
 impl<'a> Player<'a> {
     async fn play_with_ending(&mut self, steps: &'a [Step]) -> Result<(), String> {
-        let began = Instant::now();
-        if !self.agrees(began, Duration::ZERO).await {
+        if !self.agrees(self.began, Duration::ZERO).await {
             lock(self.played).skipped = true;
             self.note_gap("the cluster was not ready for the sequence".into());
             return Ok(());
@@ -150,7 +155,14 @@ impl<'a> Player<'a> {
 
         self.take_steps(steps).await?;
         self.watch = None;
-        self.end(began.elapsed()).await
+        if self.has_failed_to_recover() {
+            return Ok(());
+        }
+        self.end().await
+    }
+
+    fn has_failed_to_recover(&self) -> bool {
+        self.stage.cluster.serving().unrecovered().is_some()
     }
 
     async fn take_steps(&mut self, steps: &'a [Step]) -> Result<(), String> {
@@ -173,6 +185,11 @@ impl<'a> Player<'a> {
             self.take_step(before, step, steps.get(position + 1))
                 .await?;
             lock(self.played).cast.clone_from(&self.cast.letters);
+
+            // A further step could free the stuck node before Ordeal has collected the evidence.
+            if self.has_failed_to_recover() {
+                break;
+            }
         }
         Ok(())
     }
@@ -355,16 +372,28 @@ impl<'a> Player<'a> {
             action != TRANSFER_LEADER && !OF_MEMBERS.contains(&action) && targets.is_empty();
         let is_served = self.cast.has_clean_majority()
             && nodes.iter().any(|node| !self.cast.is_hindered(*node));
-        if is_task && is_served && !is_hurried {
-            lock(self.played).expected.insert(action.into());
-        }
 
         // Under a fault, a refusal may be the very thing that the sequence tests.
         let has_no_fault = self.stage.cluster.harms_of(self.stage.fault.id).is_empty();
+        let is_expected = !is_hurried && (is_task && is_served || self.is_given && has_no_fault);
+        if is_expected {
+            lock(self.played).expected.insert(action.into());
+        }
+
+        // A generated action often has nothing to change, and would wait for its effect until its time limit.
+        let done_when = if is_expected && self.is_given {
+            DoneWhen::EffectShown
+        } else {
+            DoneWhen::Succeeded
+        };
+
         let must_work = has_no_fault && !lock(self.played).completed.contains(action);
         let began = Instant::now();
 
-        while let Some(error) = self.try_action(action, &nodes, &targets, is_hurried).await {
+        while let Some(error) = self
+            .try_action(action, &nodes, &targets, is_hurried, done_when)
+            .await
+        {
             if !must_work {
                 return;
             }
@@ -398,11 +427,12 @@ impl<'a> Player<'a> {
         nodes: &[NodeId],
         targets: &[NodeId],
         is_hurried: bool,
+        done_when: DoneWhen,
     ) -> Option<String> {
         let mut endings = Vec::new();
         for &node in nodes {
             let involved = [&[node], targets].concat();
-            let ending = self.actions.start(action, node, targets.into());
+            let ending = self.actions.start(action, node, targets.into(), done_when);
             endings.push((ending, self.deadline(&involved, is_hurried)));
         }
 

@@ -3,10 +3,10 @@
 use std::time::Instant;
 
 use cluster::deployment::Reports;
-use records::faults::sequence::{Event, Role};
+use records::faults::sequence::{Event, Role, Step};
 use stdx::sync::lock;
 
-use super::player::Player;
+use super::player::{Load, Player};
 use crate::cores::note_failover;
 use crate::faults::prelude::*;
 use crate::faults::stage;
@@ -32,16 +32,46 @@ impl Player<'_> {
         let has_come = match event {
             Event::Leader => self.has_leader(deadline).await,
             Event::Service => self.has_leader(deadline).await && self.serves(deadline).await,
-            Event::CatchUp => return self.wait_for_catch_up(deadline).await,
+            Event::CatchUp => self.has_caught_up(deadline).await,
             Event::Time(time) => return tokio::time::sleep(time).await,
             Event::Message { number, from, to } => {
                 return self.wait_for_message(number, [from, to], deadline).await;
             }
         };
-        if !has_come && self.cast.has_clean_majority() {
-            self.demand_service().await;
-            self.has_leader(Instant::now() + 3 * self.briefly()).await;
+        if !has_come && !self.comes_late(event).await && self.is_given {
+            self.note_gap(format!("'{}' reached its time limit", Step::Wait(event)));
         }
+    }
+
+    /// Goes on waiting for an event that the database must reach by itself, because the next step could hide that the
+    /// cluster is stuck. Returns true if the event has come.
+    async fn comes_late(&mut self, event: Event) -> bool {
+        if event == Event::CatchUp {
+            return self.must_recover() && self.agrees(Instant::now(), self.backoff()).await;
+        }
+        if !self.cast.has_clean_majority() {
+            return false;
+        }
+
+        let has_served = self.demand_service().await;
+        let has_leader = self.has_leader(Instant::now() + 3 * self.briefly()).await;
+        has_served || event == Event::Leader && has_leader
+    }
+
+    /// Returns true if no step so far has left anything that could keep a correct node behind.
+    fn must_recover(&self) -> bool {
+        let cluster = self.stage.cluster;
+        let needs_undo = lock(self.played).undos.iter().any(|(name, ..)| {
+            let found = cluster.actions().find(name);
+            found.is_ok_and(|(_, action)| action.undo.is_some())
+        });
+
+        self.load == Load::Ordered
+            && self.cast.is_whole()
+            && !self.changes_members
+            && !cluster.members().has_unconfirmed_change()
+            && !needs_undo
+            && self.open_actions.iter().all(|ending| !ending.is_empty())
     }
 
     fn patience(&self) -> Duration {
@@ -114,27 +144,29 @@ impl Player<'_> {
     }
 
     /// Lets the workload run until the majority serves, or until the check `outages` has its evidence. A heal would hide
-    /// that the majority is stuck.
-    async fn demand_service(&self) {
+    /// that the majority is stuck. Returns true if the majority has served.
+    async fn demand_service(&self) -> bool {
         let cluster = self.stage.cluster;
 
         // With unknown voters, the majority of the nodes may be no quorum.
         if cluster.members().has_unconfirmed_change() {
-            return;
+            return false;
         }
 
         cluster.set_quiet(false);
         cluster.serving().set_awaited(true);
-        stage::wait_for_service(cluster, CORE_SHOWS).await;
+        let has_served = stage::wait_for_service(cluster, CORE_SHOWS).await;
         cluster.serving().set_awaited(false);
         cluster.set_quiet(true);
+        has_served
     }
 
-    async fn wait_for_catch_up(&self, deadline: Instant) {
+    async fn has_caught_up(&self, deadline: Instant) -> bool {
         let cluster = self.stage.cluster;
         let majority = self.cast.majority();
         if cluster.reports_of(self.stage.nodes[0]) < Reports::Position {
-            return tokio::time::sleep(self.stage.unit).await;
+            tokio::time::sleep(self.stage.unit).await;
+            return true;
         }
 
         let began = Instant::now();
@@ -150,7 +182,7 @@ impl Player<'_> {
                     .iter()
                     .all(|(_, status)| status.progress() >= leader.progress())
         };
-        self.poll(deadline, are_level).await;
+        self.poll(deadline, are_level).await
     }
 
     async fn wait_for_message(&mut self, number: u32, ends: [Role; 2], deadline: Instant) {
