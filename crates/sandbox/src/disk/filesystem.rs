@@ -32,6 +32,7 @@ use super::rules::{Call, Fate, Place};
 use super::steps::DiskCall;
 use super::trap::Passage;
 use super::tree::{Id, Name};
+use super::write_reply::WriteReply;
 use crate::util::sync::lock;
 
 /// Asynchronous reads and writes that can be under way at once.
@@ -252,7 +253,7 @@ impl Kernel {
         opened: Arc<Open>,
         bytes: Range<u64>,
         flags: i32,
-        reply: ReplyWrite,
+        reply: WriteReply,
     ) {
         let length = (bytes.end - bytes.start) as u32;
         let has = |flag| flags & flag == flag;
@@ -753,12 +754,20 @@ impl Filesystem for Kernel {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        let written = offset..offset + data.len() as u64;
+        let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
+        let reply = WriteReply {
+            reply,
+            files: self.0.clone(),
+            file: id.0,
+            bytes: written.clone(),
+            is_write_back,
+        };
+
         if flags.contains(WriteFlags::FUSE_WRITE_KILL_SUIDGID) {
             or_reply!(self.0.at(id.0, attributes::drop_privileges), reply);
             self.0.record_attributes(id.0);
         }
-        let written = offset..offset + data.len() as u64;
-        let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let fate = if is_write_back {
             if let Ok(opened) = self.0.opened(handle.0) {
                 self.0.log_write_back(&opened, written);

@@ -48,6 +48,7 @@ mod tests;
 mod trap;
 mod tree;
 mod values;
+mod write_reply;
 
 use std::collections::BTreeMap;
 use std::io;

@@ -198,6 +198,35 @@ fn a_full_disk_tears_the_write_that_crosses_its_end() {
 }
 
 #[test]
+fn a_read_shows_only_the_written_part_of_a_short_or_failed_overwrite() {
+    use std::os::unix::fs::FileExt as _;
+    let Some((directory, disk)) = mounted() else {
+        return;
+    };
+
+    // The first write ends at a page's end, and the second within a page.
+    for length in [8128, 6000] {
+        for (trouble, is_short) in [
+            (Trouble::Full, true),
+            (Trouble::Fails(Call::Write, 0), false),
+        ] {
+            disk.heal();
+            let path = directory.path().join(format!("n1/{length}-{is_short}"));
+            fs::write(&path, [1; 8320]).unwrap();
+            let file = OpenOptions::new().write(true).open(&path).unwrap();
+
+            disk.want(1, all(trouble));
+            let written = file.write_at(&vec![7; length], 64).unwrap_or(0);
+
+            let content = fs::read(&path).unwrap();
+            let visible = content.iter().filter(|byte| **byte == 7).count();
+            assert_eq!(visible, written);
+            assert!(written < length && (written > 0) == is_short);
+        }
+    }
+}
+
+#[test]
 fn a_full_disk_has_no_free_blocks_and_lets_a_file_shrink() {
     use rustix::fs::{FallocateFlags, fallocate, fstatvfs};
     let Some((directory, disk)) = mounted() else {
