@@ -369,6 +369,26 @@ impl<'a> Draft<'a> {
         other
     }
 
+    /// Asks the first leader, which is cut off, to take the votes of all nodes on the other side. An operator does that
+    /// after mistaking those nodes for dead. The write afterwards shows whether the minority now acts alone.
+    pub(super) fn remove_other_side(&mut self) {
+        let Some(&action) = self.repertoire.member_changes.choose(self.rng) else {
+            return;
+        };
+
+        let mut named = self.absent().to_vec();
+        if action == SET_VOTERS {
+            self.run(action, A.into(), Some(Roles::These(named)));
+        } else {
+            while named.len() < self.repertoire.nodes.into() {
+                let other = self.node_beside(&named);
+                self.run(action, A.into(), Some(other.into()));
+                named.push(other);
+            }
+        }
+        self.steps.push(Step::Write { count: 1, node: A });
+    }
+
     fn run(&mut self, action: &str, nodes: Roles, targets: Option<Roles>) {
         self.steps.push(Step::Run {
             action: action.into(),

@@ -128,7 +128,13 @@ impl Draft<'_> {
             let absence = self.absence(&ABSENCES);
             self.take_away(victims, absence);
 
-            if hits_leader && !matches!(absence, Absence::Crashed | Absence::Paused) {
+            let isolates_first_leader = first == A && hits_leader && absence == Absence::Isolated;
+            if isolates_first_leader && members > 0 && self.chance(0.5) {
+                self.remove_other_side();
+                if self.chance(0.5) {
+                    return self.wait_for(Event::Service);
+                }
+            } else if hits_leader && !matches!(absence, Absence::Crashed | Absence::Paused) {
                 let events = self.pick(&[(0, 1), (1, 3), (2, 1)]);
                 for _ in 0..if round == 1 { events } else { events / 2 } {
                     self.happen(leader, &at_old_leader);

@@ -95,6 +95,15 @@ fn early_sequences_read_at_a_leader_that_is_replaced_before_its_timeouts_expire(
 }
 
 #[test]
+fn a_leader_that_is_cut_off_is_asked_to_remove_all_other_nodes() {
+    let steps = " A; run remove-member at A for B; run remove-member at A for C; write at A";
+    let all = many(&view(3, ACTIONS), 500);
+
+    let mut texts = all.iter().map(|generated| generated.sequence.to_string());
+    assert!(texts.any(|text| text.contains(steps)));
+}
+
+#[test]
 fn no_sequence_takes_down_more_nodes_than_the_user_allows() {
     let mut view = view(3, ACTIONS);
     view.most_down = MaxDown::Nodes(0);
