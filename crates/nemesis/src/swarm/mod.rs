@@ -179,8 +179,7 @@ impl Swarm {
             self.profile.add(plan, &seen, usage);
         }
         if plan.stimulus.plays_sequences() && !usage.time.is_zero() {
-            let cores = usage.cpu_time.div_duration_f64(usage.time);
-            self.sequences.has_used(cores);
+            self.sequences.has_used(usage);
         }
 
         // On little data a task ends at once. Its many effects must not cost it its turn on much data.

@@ -90,6 +90,12 @@ pub(super) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// Returns the number of episodes of this size that fit into some memory.
+fn fit_into(memory: u64, episode_bytes: u64) -> usize {
+    // A larger cluster than those so far may come.
+    (memory / (2 * episode_bytes).max(1)) as usize
+}
+
 fn seconds(time_s: f64) -> Duration {
     Duration::try_from_secs_f64(time_s).unwrap_or_default()
 }
@@ -178,9 +184,12 @@ impl Profile {
         self.most(cores(), memory::total().unwrap_or(u64::MAX))
     }
 
-    /// Returns the most episodes that fit into the machine's memory.
-    pub(super) fn fit_into_memory(&self) -> usize {
-        self.fit_into(memory::total().unwrap_or(u64::MAX))
+    /// Returns the most episodes of this many bytes that fit into the machine's memory. `None` stands for the largest episode.
+    pub(super) fn fit_into_memory(&self, bytes: Option<u64>) -> usize {
+        fit_into(
+            memory::total().unwrap_or(u64::MAX),
+            bytes.unwrap_or(self.memory),
+        )
     }
 
     /// Returns the share of its drawn load that an episode of this length gets.
@@ -284,12 +293,7 @@ impl Profile {
     }
 
     fn most(&self, cores: usize, memory: u64) -> usize {
-        self.fit_into(memory).clamp(1, PER_CORE * cores)
-    }
-
-    fn fit_into(&self, memory: u64) -> usize {
-        // A larger cluster than those so far may come.
-        (memory / (2 * self.memory).max(1)) as usize
+        fit_into(memory, self.memory).clamp(1, PER_CORE * cores)
     }
 
     /// Describes the measurements.

@@ -10,7 +10,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use super::episode::whole_millis;
-use super::profile::cores;
+use super::profile::{Usage, cores};
 use super::{Swarm, varied};
 use crate::faults::{Crashes, KILL, SEQUENCE, record};
 use cluster::deployment::recipe::{Load, Theme, one};
@@ -55,6 +55,8 @@ pub struct Sequences {
     other_time: Duration,
     /// Cores that each ended episode with sequences has used.
     cores: Vec<f64>,
+    /// Most bytes of memory that one of those episodes has used.
+    memory: Option<u64>,
 }
 
 impl Sequences {
@@ -73,8 +75,9 @@ impl Sequences {
         self.others.remove(&plan.stimulus.seed);
     }
 
-    pub(super) fn has_used(&mut self, cores: f64) {
-        self.cores.push(cores);
+    pub(super) fn has_used(&mut self, usage: Usage) {
+        self.cores.push(usage.cpu_time.div_duration_f64(usage.time));
+        self.memory = self.memory.max(Some(usage.memory));
     }
 
     /// Returns the number of running episodes with sequences.
@@ -111,7 +114,11 @@ impl Swarm {
         let used = used.unwrap_or(self.profile.cores_used() * 0.4).max(0.01);
 
         let by_cpu = (cores() as f64 * SHARE / used).ceil() as usize;
-        let by_memory = (self.profile.fit_into_memory() as f64 * SHARE) as usize;
+
+        // An episode with old data or large values can need fifty times the memory of a cluster without load.
+        let fitting = self.profile.fit_into_memory(self.sequences.memory);
+        let by_memory = (fitting as f64 * SHARE) as usize;
+
         let most = by_cpu.min(by_memory).min(PER_CORE * cores());
         (most / (self.other_swarms + 1)).max(1)
     }

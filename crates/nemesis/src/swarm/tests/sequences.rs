@@ -51,6 +51,33 @@ fn both_kinds_of_episodes_take_turns_on_a_machine_with_room_for_one() {
 }
 
 #[test]
+fn an_episode_under_load_that_needs_much_memory_leaves_the_room_for_sequences() {
+    let mut swarm = with_sequences();
+    let quiet = swarm.plan(0, &fixture::usual_plan());
+    assert!(quiet.stimulus.plays_sequences());
+    let usage = |memory| Usage {
+        time: Duration::from_secs(30),
+        cpu_time: Duration::from_secs(3),
+        memory,
+        overloaded: 0.0,
+    };
+
+    swarm.learn(&quiet, Some(Seen::default()), usage(50 << 20));
+    let room = swarm.sequences_at_once();
+    assert!(room > 1);
+
+    swarm.learn(
+        &fixture::usual_plan(),
+        Some(Seen::default()),
+        usage(1 << 50),
+    );
+    assert_eq!(swarm.sequences_at_once(), room);
+
+    swarm.learn(&quiet, Some(Seen::default()), usage(1 << 50));
+    assert_eq!(swarm.sequences_at_once(), 1);
+}
+
+#[test]
 fn half_of_the_time_under_load_tests_crash_states() {
     let mut swarm = Swarm {
         saves_states: true,
