@@ -226,8 +226,13 @@ fn found(settings: &Settings, recovered: &Recovered, boot: Boot) -> events::Boot
 /// Ends the process when any thread panics. Otherwise the rest of the node could keep the
 /// leadership without serving requests.
 fn end_with_any_panic() {
+    /// Seconds after which SIGALRM ends a process that is still printing its panic.
+    const PRINTS_WITHIN_S: u32 = 10;
+
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
+        // If an allocation fails while a backtrace is printed, its handler waits forever for the backtrace's lock.
+        nix::unistd::alarm::set(PRINTS_WITHIN_S);
         print(panic);
         std::process::exit(exit::INTERNAL);
     }));
