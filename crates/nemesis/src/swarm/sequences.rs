@@ -115,7 +115,7 @@ impl Swarm {
 
         let by_cpu = (cores() as f64 * SHARE / used).ceil() as usize;
 
-        // An episode with old data or large values can need fifty times the memory of a cluster without load.
+        // An episode with old data or large values can need far more memory than a cluster without load.
         let fitting = self.profile.fit_into_memory(self.sequences.memory);
         let by_memory = (fitting as f64 * SHARE) as usize;
 
