@@ -129,26 +129,19 @@ impl Draft<'_> {
             self.take_away(victims, absence);
 
             let isolates_first_leader = first == A && hits_leader && absence == Absence::Isolated;
-            if isolates_first_leader && members > 0 && self.chance(0.5) {
-                self.remove_other_side();
-                if self.chance(0.5) {
-                    return self.wait_for(Event::Service);
-                }
+            let is_complete = if isolates_first_leader && members > 0 && self.chance(0.5) {
+                self.let_minority_act_alone()
             } else if hits_leader && !matches!(absence, Absence::Crashed | Absence::Paused) {
                 let events = self.pick(&[(0, 1), (1, 3), (2, 1)]);
                 for _ in 0..if round == 1 { events } else { events / 2 } {
                     self.happen(leader, &at_old_leader);
                 }
-                if absence == Absence::Isolated && self.repertoire.may_pause && self.chance(0.15) {
-                    self.pause_until_replaced(leader);
-
-                    // The reads after the last step are a test by themselves, and short sequences come first.
-                    if self.chance(0.5) {
-                        return;
-                    }
-                } else if round < rounds && self.chance(0.5) {
-                    self.maybe_restart_absent(leader);
-                }
+                self.disturb_old_leader(leader, absence, round < rounds)
+            } else {
+                false
+            };
+            if is_complete {
+                return;
             }
 
             if round > 1 && round == rounds {
@@ -164,6 +157,37 @@ impl Draft<'_> {
                 self.let_return();
             }
         }
+    }
+
+    /// Lets the first leader try to go on without the majority. Returns true if the sequence ends with these steps.
+    fn let_minority_act_alone(&mut self) -> bool {
+        self.remove_other_side();
+
+        // A task may store the change of members, although the change will be rolled back.
+        if self.chance(0.4) {
+            self.run_task(A);
+        }
+
+        let is_complete = self.chance(0.5);
+        if is_complete {
+            self.wait_for(Event::Service);
+        }
+        is_complete
+    }
+
+    /// May pause or restart a leader that is absent but running. Returns true if the sequence ends with these steps.
+    fn disturb_old_leader(&mut self, leader: Role, absence: Absence, has_next_round: bool) -> bool {
+        if absence == Absence::Isolated && self.repertoire.may_pause && self.chance(0.15) {
+            self.pause_until_replaced(leader);
+
+            // The reads after the last step are a test by themselves, and short sequences come first.
+            return self.chance(0.5);
+        }
+
+        if has_next_round && self.chance(0.5) {
+            self.maybe_restart_absent(leader);
+        }
+        false
     }
 
     /// Pauses a leader that is cut off, until its successor serves. A leader that is only paused hears of its successor as
