@@ -27,6 +27,8 @@ pub enum Theme {
     Scenarios,
     /// The same, message by message. Only a white box can add it.
     Frames,
+    /// Nodes that catch up from far behind, and the crash states of that catch-up.
+    CatchUps,
     /// Power losses and errors at single steps of a disk.
     CrashPoints,
     /// An I/O error at each kind of step in turn, on a single node where that is possible.

@@ -84,6 +84,7 @@ pub use handover::HANDOVER;
 pub use healthy_core::HEALTHY_CORE;
 pub use injector::Active;
 pub use kill::{KILL, POWER_LOSS, TERM};
+pub(crate) use link_scenario::CATCH_UP;
 pub use link_scenario::{LINK_SCENARIO, scenario_fits};
 pub use membership::{MEMBERSHIP, Move};
 pub use on_program::PROGRAM;

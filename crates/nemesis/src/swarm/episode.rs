@@ -12,8 +12,8 @@ use super::{Swarm, interval, varied, weight};
 use crate::faults::Parse as _;
 use crate::faults::healthy_core::core_time;
 use crate::faults::{
-    CLOCK_SKEW, CRASH_POINT, FAILPOINT, Fault, HANDOVER, HEALTHY_CORE, KILL, LINK_SCENARIO,
-    NEW_MEMBERS, PAUSE, PROGRAM, REQUEST_POINT, SCENARIO, SERVICE, View,
+    CATCH_UP, CLOCK_SKEW, CRASH_POINT, FAILPOINT, Fault, HANDOVER, HEALTHY_CORE, KILL,
+    LINK_SCENARIO, NEW_MEMBERS, PAUSE, PROGRAM, REQUEST_POINT, SCENARIO, SERVICE, View,
 };
 use crate::{ending, schedule};
 use cluster::deployment::recipe::{Load, Recipe, Theme, one};
@@ -56,7 +56,7 @@ const PATIENT: u32 = 6;
 /// Returns the fault that every episode of a theme has.
 pub(super) fn main_fault(theme: Theme) -> Option<&'static Fault> {
     match theme {
-        Theme::Scenarios => Some(&LINK_SCENARIO),
+        Theme::Scenarios | Theme::CatchUps => Some(&LINK_SCENARIO),
         Theme::Frames => Some(&SCENARIO),
         Theme::CrashPoints | Theme::Errors => Some(&CRASH_POINT),
         Theme::Failpoints => Some(&FAILPOINT),
@@ -169,7 +169,7 @@ impl Swarm {
         }
         if self.measures() {
             let mut length = match theme {
-                Theme::Scenarios | Theme::Members | Theme::Cores => {
+                Theme::Scenarios | Theme::CatchUps | Theme::Members | Theme::Cores => {
                     self.profile.length_for_scenarios(failover)
                 }
                 Theme::Sequences => self.length_for_sequences(failover),
@@ -226,7 +226,7 @@ impl Swarm {
             && !self.goes_by_effect(theme)
             && !matches!(
                 theme,
-                Theme::Tasks | Theme::InterruptedTasks | Theme::Errors
+                Theme::Tasks | Theme::InterruptedTasks | Theme::Errors | Theme::CatchUps
             )
         {
             self.end_with_core(failover, longest, plan);
@@ -320,9 +320,9 @@ impl Swarm {
         let is_alone = recipe.alone > 0.0 && rng.random_bool(recipe.alone);
         let often = |size: u16| match (size, recipe.theme) {
             (2, Theme::Members | Theme::Messages | Theme::Frames | Theme::Cores) => 0,
-            (..=2, Theme::Sequences) => 0,
+            (..=2, Theme::Sequences | Theme::CatchUps) => 0,
             // The smallest cluster costs least, and its majority depends on each remaining node.
-            (3, Theme::Sequences) => 2,
+            (3, Theme::Sequences | Theme::CatchUps) => 2,
             // Even sizes are rare, and have scenarios of their own.
             (4, Theme::Frames) => 3,
             _ => usize::from((size == 1) == is_alone),
@@ -338,6 +338,9 @@ impl Swarm {
             let spec = FaultSpec::plain(LINK_SCENARIO.name).with("name", Chosen::word(NEW_MEMBERS));
             return (spec.can_aim(&self.view_of(plan)) && rng.random_bool(SCRIPTED_CHANGES))
                 .then_some(spec);
+        }
+        if theme == Theme::CatchUps {
+            return Some(FaultSpec::plain(LINK_SCENARIO.name).with("name", Chosen::word(CATCH_UP)));
         }
 
         main_fault(theme)

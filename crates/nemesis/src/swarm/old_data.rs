@@ -5,7 +5,7 @@
 //! A database that loads slowly gets fewer keys. Episodes with an operator's action come first. Those with a healthy
 //! core, and those of `node`, get none.
 //!
-//! - Old data gets a fifth of the episodes' time, and a third of a campaign's `--disk-limit`, by estimates from the
+//! - Old data gets a fifth of the time under load, and a third of a campaign's `--disk-limit`, by estimates from the
 //!   episodes so far. Loading and reading also pay for the episodes whose CPU time they take.
 //! - Clients get three times the estimate to write the keys, and at least 30 s. After that the episode goes on, but is
 //!   at best unknown.
@@ -84,7 +84,7 @@ pub struct OldDataBudget {
     pub disk_bytes: Option<u64>,
     /// Number of other episodes whose CPU time a loading takes, because it runs at full speed.
     pub(super) displaced: f64,
-    /// Seconds of all ended episodes, and the part of them that went into old data.
+    /// Seconds of all ended episodes under load, and the part of them that went into old data.
     worked_s: f64,
     spent_s: f64,
     /// Expected cost of each running episode, by its seed.
@@ -265,6 +265,11 @@ impl OldDataBudget {
 
     /// Notes the end of an episode. It has no `effort` if it had no old data, or did not come to its end.
     pub fn ended(&mut self, plan: &Plan, took: Duration, effort: Option<Effort>) {
+        // Many clusters play sequences side by side. A fifth of their time would be all the time of the episodes under load.
+        if plan.stimulus.plays_sequences() {
+            return;
+        }
+
         self.worked_s += took.as_secs_f64();
         self.running.remove(&plan.stimulus.seed);
         let Some(preload) = plan.stimulus.load.preload else {

@@ -19,8 +19,9 @@ use records::plan::Plan;
 ///
 /// Most databases leave no evidence, so it takes a certain order of faults until clients see anything. That is why
 /// scenarios find the most. A single server has no such order: it fails by its disk, or by a race.
-const SHARES: [(Theme, u32, u32); 17] = [
+const SHARES: [(Theme, u32, u32); 18] = [
     (Theme::Scenarios, 36, 0),
+    (Theme::CatchUps, 0, 0),
     (Theme::Disks, 26, 14),
     (Theme::Breadth, 8, 8),
     (Theme::Members, 12, 0),
@@ -40,9 +41,11 @@ const SHARES: [(Theme, u32, u32); 17] = [
 ];
 
 /// The weights that differ beside sequences, which cut links, end nodes and change members in a certain order, but never
-/// damage or fill a disk.
-const BESIDE_SEQUENCES: [(Theme, u32); 4] = [
+/// damage or fill a disk, and test no crash states. A node writes a received snapshot only in a catch-up, so those crash
+/// states need episodes of their own.
+const BESIDE_SEQUENCES: [(Theme, u32); 5] = [
     (Theme::Disks, 80),
+    (Theme::CatchUps, 40),
     (Theme::Scenarios, 18),
     (Theme::Members, 6),
     (Theme::Breadth, 5),
@@ -172,7 +175,7 @@ impl Swarm {
     /// disk, so all its episodes test them. On a replicated database, half of the episodes under load do.
     pub(super) fn is_turn_of_crash_states(&self, theme: Option<Theme>, plan: &Plan) -> bool {
         let is_behind = self.shares.with_states <= self.shares.without_states;
-        let is_due = is_behind || theme == Some(Theme::Errors);
+        let is_due = is_behind || matches!(theme, Some(Theme::Errors | Theme::CatchUps));
 
         self.saves_states && !plan.stimulus.plays_sequences() && (is_due || !self.plays_sequences())
     }
@@ -200,6 +203,7 @@ impl Swarm {
         match theme {
             Theme::Members => self.is_cluster() && self.has(&MEMBERSHIP),
             Theme::Messages | Theme::Cores => self.is_cluster() && has_main_fault,
+            Theme::CatchUps => self.saves_states && has_main_fault,
             Theme::Breadth | Theme::Disks => self.kinds_of(theme).next().is_some(),
             Theme::Tasks | Theme::InterruptedTasks => {
                 self.faults.iter().any(|name| self.is_task(name))

@@ -7,7 +7,8 @@
 //! | a cluster | scenarios, and faults of disks | an operator's tasks, membership, healthy cores, the least tried faults, failpoints, crash points, I/O errors, failovers, handovers, named schedules, heavy load |
 //! | a single server | an operator's tasks, and faults of disks | I/O errors, crash points, heavy load, the least tried faults, failpoints, kills |
 //!
-//! Beside sequences, faults of disks get a third of that time or more, and scenarios less. If HTTP requests pass the proxy,
+//! Beside sequences, faults of disks get the largest share, then catch-ups with their crash states, and other scenarios less.
+//! If HTTP requests pass the proxy,
 //! failing them gets the largest share. The built-in `node` has fewer themes, and its scenarios get almost half of the time.
 //!
 //! Within its theme, an episode picks:

@@ -70,6 +70,9 @@ word_enum! {
     }
 }
 
+/// The scenario in which a node catches up from far behind.
+pub(crate) const CATCH_UP: &str = Script::WORDS[Script::CatchUp as usize];
+
 /// The scenarios that are named after the leader, each with the name under which it hits a database without one.
 const TWINS: [(Script, Script); 3] = [
     (Script::DeafLeader, Script::DeafNode),

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn long_plan() -> Plan {
+pub(super) fn long_plan() -> Plan {
     let mut base = open_plan();
     base.stimulus.time = Duration::from_secs(3600);
     base

@@ -1,5 +1,6 @@
 //! Tests of the share of sequences and of crash states.
 
+use super::breadth::long_plan;
 use super::*;
 
 fn with_sequences() -> Swarm {
@@ -97,6 +98,43 @@ fn half_of_the_time_under_load_tests_crash_states() {
     let under_load = time_of(&turns, |stimulus| !stimulus.plays_sequences());
     let share = with_states.div_duration_f64(under_load);
     assert!((0.45..0.55).contains(&share), "{share}");
+}
+
+#[test]
+fn beside_sequences_every_episode_of_catch_ups_tests_crash_states() {
+    let mut swarm = Swarm {
+        saves_states: true,
+        ..with_sequences()
+    };
+
+    let mut catch_ups = 0;
+    for seed in 0..100 {
+        let (theme, plan) = begin(&mut swarm, seed, &fixture::usual_plan());
+        if theme == Theme::CatchUps {
+            catch_ups += 1;
+            assert_eq!(plan.stimulus.specs[0].text("name"), Some("catch-up"));
+            assert!(swarm.is_turn_of_crash_states(Some(theme), &plan));
+        }
+    }
+    assert!((2..20).contains(&catch_ups), "{catch_ups}");
+}
+
+#[test]
+fn the_time_of_sequences_pays_for_no_old_data() {
+    let with_old_data = |ended: &Plan| {
+        let mut swarm = past_basics();
+        let took = Duration::from_secs(3600);
+        swarm.profile.old_data.ended(ended, took, None);
+
+        let plans = (0..50).map(|seed| swarm.plan(seed, &long_plan()));
+        plans
+            .filter(|plan| plan.stimulus.load.preload.is_some())
+            .count()
+    };
+    let quiet = with_sequences().plan(0, &fixture::usual_plan());
+
+    assert_eq!(with_old_data(&quiet), 0);
+    assert!(with_old_data(&fixture::usual_plan()) > 0);
 }
 
 #[test]
