@@ -343,6 +343,9 @@ impl<'a> Draft<'a> {
         self.run(TRANSFER_LEADER, leader.into(), Some(target.into()));
         if leader == self.leader && !self.absent().contains(&target) {
             self.leader = Role::Leader;
+        } else if leader == self.leader {
+            // This handover cannot finish, and the next fault would hide a leader that never gives it up.
+            self.wait_for(Event::Service);
         }
     }
 

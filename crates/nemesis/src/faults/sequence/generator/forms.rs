@@ -163,9 +163,10 @@ impl Draft<'_> {
     fn let_minority_act_alone(&mut self) -> bool {
         self.remove_other_side();
 
-        // A task may store the change of members, although the change will be rolled back.
-        if self.chance(0.4) {
+        // A task may store the change of members, although the change will be rolled back. A restart shows that.
+        if self.chance(0.5) {
             self.run_task(A);
+            self.maybe_restart_absent(A);
         }
 
         let is_complete = self.chance(0.5);

@@ -104,6 +104,15 @@ fn a_leader_that_is_cut_off_is_asked_to_remove_all_other_nodes() {
 }
 
 #[test]
+fn the_majority_must_serve_after_a_handover_to_a_node_that_is_cut_off() {
+    let steps = " B; run transfer-leader at A for B; wait for service";
+    let all = many(&view(3, ACTIONS), 1000);
+
+    let mut texts = all.iter().map(|generated| generated.sequence.to_string());
+    assert!(texts.any(|text| text.contains(steps)));
+}
+
+#[test]
 fn no_sequence_takes_down_more_nodes_than_the_user_allows() {
     let mut view = view(3, ACTIONS);
     view.most_down = MaxDown::Nodes(0);
