@@ -41,13 +41,14 @@ const SHARES: [(Theme, u32, u32); 18] = [
 ];
 
 /// The weights that differ beside sequences, which cut links, end nodes and change members in a certain order, but never
-/// damage or fill a disk, and test no crash states. A node writes a received snapshot only in a catch-up, so those crash
+/// damage, fill or fail a disk, and test no crash states. A node writes a received snapshot only in a catch-up, so those crash
 /// states need episodes of their own.
-const BESIDE_SEQUENCES: [(Theme, u32); 5] = [
+const BESIDE_SEQUENCES: [(Theme, u32); 6] = [
     (Theme::Disks, 80),
-    (Theme::CatchUps, 40),
+    (Theme::CatchUps, 28),
+    (Theme::Errors, 20),
     (Theme::Scenarios, 18),
-    (Theme::Members, 6),
+    (Theme::Members, 3),
     (Theme::Breadth, 5),
 ];
 
