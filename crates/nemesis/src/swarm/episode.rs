@@ -145,8 +145,8 @@ impl Swarm {
         let turn = Turn::of(plan.stimulus.seed);
         let theme = recipe.theme;
         let longest = plan.stimulus.time;
-        if theme == Theme::Sequences {
-            self.draw_values_for_sequences(plan, rng);
+        if matches!(theme, Theme::Sequences | Theme::CatchUps) {
+            self.draw_values_for_fast_failovers(plan, rng);
         } else {
             varied::draw(&self.varied, plan, rng);
         }

@@ -138,8 +138,8 @@ impl Swarm {
     }
 
     /// Draws the varied flags and settings. Most episodes get values with which a failover is fast, because a cluster that
-    /// waits for a long timeout costs as much CPU time as a cluster that plays the next sequence.
-    pub(super) fn draw_values_for_sequences(&self, plan: &mut Plan, rng: &mut StdRng) {
+    /// waits for a long timeout costs as much CPU time as a cluster that takes its next step.
+    pub(super) fn draw_values_for_fast_failovers(&self, plan: &mut Plan, rng: &mut StdRng) {
         let count = if rng.random_bool(ANY_VALUES) {
             1
         } else {

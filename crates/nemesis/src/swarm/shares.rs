@@ -45,7 +45,7 @@ const SHARES: [(Theme, u32, u32); 18] = [
 /// states need episodes of their own.
 const BESIDE_SEQUENCES: [(Theme, u32); 6] = [
     (Theme::Disks, 80),
-    (Theme::CatchUps, 28),
+    (Theme::CatchUps, 36),
     (Theme::Errors, 20),
     (Theme::Scenarios, 18),
     (Theme::Members, 3),
@@ -87,16 +87,21 @@ impl Swarm {
         if !self.next_actions().is_empty() {
             return Some(usual(Theme::Actions));
         }
-        if self.measures() && self.are_errors_untried() {
-            return Some(usual(Theme::Errors));
+        if let Some(theme) = self.untried_early_theme() {
+            return Some(usual(theme));
         }
         Some(self.furthest_behind(seed, base))
     }
 
-    /// Returns true until an episode has failed calls. Most databases handle errors worse than crashes, so a short swarm must
-    /// not leave that to chance.
-    fn are_errors_untried(&self) -> bool {
-        self.can_act(Theme::Errors) && !self.shares.themes.contains_key(&Theme::Errors)
+    /// Returns a theme whose first episode a short swarm must not leave to chance. Most databases handle errors worse than
+    /// crashes, and a crash during a catch-up worse than other crashes.
+    fn untried_early_theme(&self) -> Option<Theme> {
+        let is_untried = |theme: &Theme| !self.shares.themes.contains_key(theme);
+
+        [Theme::Errors, Theme::CatchUps]
+            .into_iter()
+            .filter(is_untried)
+            .find(|theme| self.measures() && self.can_act(*theme))
     }
 
     /// Returns the recipes that can act, each with its share of the time.
@@ -204,7 +209,7 @@ impl Swarm {
         match theme {
             Theme::Members => self.is_cluster() && self.has(&MEMBERSHIP),
             Theme::Messages | Theme::Cores => self.is_cluster() && has_main_fault,
-            Theme::CatchUps => self.saves_states && has_main_fault,
+            Theme::CatchUps => self.plays_sequences() && self.saves_states && has_main_fault,
             Theme::Breadth | Theme::Disks => self.kinds_of(theme).next().is_some(),
             Theme::Tasks | Theme::InterruptedTasks => {
                 self.faults.iter().any(|name| self.is_task(name))
