@@ -11,7 +11,8 @@
 //!   a sort by name.
 //! - A state is skipped if a copy has passed on the same files with at least as many promises.
 //! - A campaign's journal counts the tested states of each kind, apart for single nodes and for clusters. Later runs
-//!   begin with the least tested kinds.
+//!   begin with the least tested kinds. Among the untested kinds, those with an untested step come first, because most
+//!   other kinds only put common steps into another order.
 //!
 //! A write is torn at the end of a 512-byte sector, between bytes that the write has changed. A write that begins
 //! just before the end of a sector is also torn there, within its header. At one point, only the six newest files, the six
@@ -215,6 +216,8 @@ pub struct Choice<T> {
     rules: Rules,
     random: u64,
     earlier_tries: BTreeMap<String, u32>,
+    /// The steps of which those kinds consist.
+    earlier_steps: HashSet<String>,
     kinds: Vec<KindState>,
     series: Vec<Series<T>>,
     numbers: HashMap<(Arc<str>, Survivors), usize>,
@@ -239,9 +242,13 @@ impl<T: Clone> Choice<T> {
         seed: u64,
         earlier_tries: BTreeMap<String, u32>,
     ) -> Choice<T> {
+        let tested = earlier_tries.iter().filter(|(_, tries)| **tries > 0);
+        let steps = tested.flat_map(|(kind, _)| points::steps_of(kind));
+
         let mut choice = Choice {
             rules,
             random: seed,
+            earlier_steps: steps.map(String::from).collect(),
             earlier_tries,
             kinds: Vec::new(),
             series: Vec::new(),
@@ -365,11 +372,14 @@ impl<T: Clone> Choice<T> {
         });
 
         let is_minor = is_of_copy || kind.name.starts_with(points::FIRST_START);
+        let has_only_tested_steps =
+            points::steps_of(&kind.name).all(|step| self.earlier_steps.contains(step));
         self.series.push(Series {
             kind: number_of_kind,
             survivors,
             rank: first_rank(kind.occasion, survivors)
                 + u32::from(is_minor)
+                + u32::from(has_only_tested_steps)
                 + 2 * (earlier_tries + 1).ilog2(),
             has_begun: false,
             is_first_tear: false,

@@ -106,6 +106,11 @@ struct Search<'a> {
     numbers: HashMap<Arc<str>, usize>,
 }
 
+/// Returns the step that the name of a kind begins with, and the earlier step if the name has one.
+pub(super) fn steps_of(kind: &str) -> impl Iterator<Item = &str> {
+    kind.trim_start_matches(FIRST_START).splitn(2, " after ")
+}
+
 /// Returns the kinds in the order in which they first occur.
 pub(super) fn kinds(timeline: &Timeline) -> Vec<Kind> {
     let model = timeline.first_model();
