@@ -50,6 +50,8 @@ const WORKLOADS: [(&str, u32); 4] = [
 ];
 /// The same for episodes without faults, which search for mistakes in the isolation of transactions.
 const WITHOUT_FAULTS: [(&str, u32); 4] = [("append", 24), ("wr", 4), ("register", 4), ("mix", 4)];
+/// The same for catch-ups, which need many writes for little CPU time.
+const DURING_CATCH_UPS: [(&str, u32); 2] = [("register", 40), (mix::NAME, 20)];
 /// Most clients of a database whose clients are processes. Servers often accept only a hundred connections.
 pub(super) const MOST_PROGRAMS: usize = 40;
 
@@ -85,6 +87,16 @@ pub(super) fn usual(theme: Theme) -> Recipe {
         Theme::Errors => Recipe {
             load: |nodes, workload, rng| recipe::Load {
                 value_size: sizes::BEYOND_PAGE,
+                ..load_under_faults(nodes, workload, rng)
+            },
+            ..with_faults
+        },
+        // A node needs a snapshot only if it has missed more writes than the log keeps.
+        Theme::CatchUps => Recipe {
+            workloads: &DURING_CATCH_UPS,
+            load: |nodes, workload, rng| recipe::Load {
+                rate: if workload == mix::NAME { 120.0 } else { 300.0 },
+                reads: Some(10),
                 ..load_under_faults(nodes, workload, rng)
             },
             ..with_faults
