@@ -563,6 +563,23 @@ fn a_failed_sync_of_the_directory_is_ignored_and_not_missing() {
 }
 
 #[test]
+fn a_kind_with_an_untested_step_comes_before_other_untested_kinds() {
+    let mut program = Program::start(DiskModel::Common, NO_LIMITS);
+    for name in ["apple", "berry", "cherry", "date"] {
+        program.create(name);
+    }
+    let recorded = program.finish();
+
+    let first_kind = |tested_files: [&str; 3]| {
+        let kinds = tested_files.map(|name| (format!("sync log after create {name}"), 1));
+        let mut choice = Choice::new(&recorded.timeline, (), Rules::default(), 1, kinds.into());
+        choice.next(true).unwrap().kind
+    };
+    assert!(first_kind(["apple", "berry", "cherry"]).contains("date"));
+    assert!(first_kind(["berry", "cherry", "date"]).contains("apple"));
+}
+
+#[test]
 fn a_record_is_torn_within_its_header_among_the_first_states() {
     const RECORD: usize = 1400;
     let mut program = Program::start(DiskModel::Common, NO_LIMITS);
