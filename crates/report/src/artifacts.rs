@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use maud::{Render, html};
+use maud::{ToHtml, html};
 
 use crate::ci_job::CiRun;
 use crate::crash_state::command_for;
@@ -43,14 +43,14 @@ pub fn artifacts(
         );
     }
     let heading = counted(runs.len() as u64, "run");
-    small_page("Ordeal", &heading, &about, table.render())
+    small_page("Ordeal", &heading, &about, table.to_html())
 }
 
 /// Returns the page of the campaign in `out` with commands that work in the page's own directory.
 pub fn with_local_commands(page: &str, findings: &[&Finding], out: &Path) -> String {
     findings.iter().fold(page.to_owned(), |page, finding| {
         let [distant, local] =
-            [out, Path::new("")].map(|directory| finish(finding.command(directory).render()));
+            [out, Path::new("")].map(|directory| finish(finding.command(directory).to_html()));
         let page = page.replace(&distant, &local);
 
         let Some(state) = &finding.example().circumstances.crash_state else {
@@ -58,7 +58,7 @@ pub fn with_local_commands(page: &str, findings: &[&Finding], out: &Path) -> Str
         };
         let files = finding.directory().join(state.files());
         let [distant, local] =
-            [out.join(&files), files].map(|files| finish(command_for(&files).render()));
+            [out.join(&files), files].map(|files| finish(command_for(&files).to_html()));
         page.replace(&distant, &local)
     })
 }

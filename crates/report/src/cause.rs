@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use checker::terminal;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 use sandbox_types::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
 use serde_json::{Value, json};
 
@@ -111,8 +111,8 @@ pub(super) fn short_markdown(finding: &Finding) -> String {
 }
 
 /// Returns the same for a card.
-pub(super) fn short_html(finding: &Finding) -> Markup {
-    PreEscaped(Statements::of(finding, HTML).answer.join(" "))
+pub(super) fn short_html(finding: &Finding) -> Html {
+    Html::from_already_escaped(Statements::of(finding, HTML).answer.join(" "))
 }
 
 /// Returns all that [`short_markdown`] leaves out.
@@ -145,13 +145,17 @@ pub(super) fn markdown(finding: &Finding) -> String {
 }
 
 /// Returns the answer for a card. It is empty if there is nothing to say.
-pub fn html(finding: &Finding) -> Markup {
+pub fn html(finding: &Finding) -> Html {
     let said = Statements::of(finding, HTML);
-    let paragraph = |sentences: &[String]| html! { @if !sentences.is_empty() { p { (PreEscaped(sentences.join(" "))) } } };
+    let paragraph = |sentences: &[String]| html! { @if !sentences.is_empty() { p { (Html::from_already_escaped(sentences.join(" "))) } } };
 
     let mut calls = Table::new("The last calls", &["#Before the kill", "Call", "Made by"]);
     for [time, call, stack] in &said.calls {
-        calls.push(&[time, &PreEscaped(call), &PreEscaped(stack)]);
+        calls.push(&[
+            time,
+            &Html::from_already_escaped(call.clone()),
+            &Html::from_already_escaped(stack.clone()),
+        ]);
     }
 
     html! {

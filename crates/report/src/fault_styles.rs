@@ -3,7 +3,7 @@
 //! The colour shows the fault's family. No two faults have the same colour and pattern, and readers
 //! with red-green colour blindness can tell all of them apart.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::palette::Colour;
 use crate::units;
@@ -70,7 +70,7 @@ pub fn id(number: usize) -> String {
 
 /// Returns the patterns of these kinds of faults as SVG definitions. The page shows drawings at
 /// half their size, so the tiles are scaled up by two.
-pub fn definitions(kinds: &[&str]) -> Markup {
+pub fn definitions(kinds: &[&str]) -> Html {
     let mut numbers: Vec<usize> = kinds.iter().map(|kind| number(kind)).collect();
     numbers.sort_unstable();
     numbers.dedup();
@@ -87,7 +87,7 @@ pub fn definitions(kinds: &[&str]) -> Markup {
 }
 
 /// Returns a small square in the style of a fault, for legends and tables.
-pub fn swatch(kind: &str) -> Markup {
+pub fn swatch(kind: &str) -> Html {
     html! {
         svg.swatch viewBox="0 0 32 28" aria-hidden="true" {
             rect width="32" height="28" rx="5" fill=(Colour::fault_fill(kind).css()) {}

@@ -1,10 +1,10 @@
-//! Tables, and the last step of every page.
+//! Tables, the size of the parts of a page, and the last step of every page.
 
-use maud::{Markup, Render, html};
+use maud::{Html, Output, ToHtml, html};
 
 /// Returns the text of a whole page or picture. Maud escapes markup, but keeps the characters that
 /// XML forbids, and those that could disguise a line by changing its direction.
-pub fn finish(document: Markup) -> String {
+pub fn finish(document: Html) -> String {
     let is_unsafe = |letter: char| match letter {
         '\n' | '\t' => false,
         '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' | '\u{fffe}' | '\u{ffff}' => true,
@@ -13,18 +13,28 @@ pub fn finish(document: Markup) -> String {
     document.into_string().replace(is_unsafe, "\u{fffd}")
 }
 
+/// Returns the size of a part of a page in bytes. Maud has no way to borrow the text, so this copies it.
+pub fn byte_length(part: &Html) -> usize {
+    part.clone().into_string().len()
+}
+
+/// Returns true if a part of a page has no content.
+pub fn is_empty(part: &Html) -> bool {
+    byte_length(part) == 0
+}
+
 /// Table with a caption. If a heading begins with `#`, its column contains numbers and is aligned
 /// to the right.
 pub struct Table {
-    caption: Markup,
+    caption: Html,
     /// The heading and the class of each column.
     columns: Vec<(String, Option<&'static str>)>,
-    rows: Vec<Markup>,
+    rows: Vec<Html>,
 }
 
 impl Table {
     /// Creates an empty table. Every row must have as many cells as there are `columns`.
-    pub fn new(caption: impl Render, columns: &[&str]) -> Table {
+    pub fn new(caption: impl ToHtml, columns: &[&str]) -> Table {
         let columns = columns
             .iter()
             .map(|heading| match heading.strip_prefix('#') {
@@ -32,34 +42,34 @@ impl Table {
                 None => (heading.to_string(), None),
             });
         Table {
-            caption: caption.render(),
+            caption: caption.to_html(),
             columns: columns.collect(),
             rows: Vec::new(),
         }
     }
 
     /// Adds a row of texts, numbers or markup. The first cell is its heading.
-    pub fn push(&mut self, cells: &[&dyn Render]) {
+    pub fn push(&mut self, cells: &[&dyn ToHtml]) {
         self.push_with_class("", cells);
     }
 
     /// Adds a row whose length depends on the data.
-    pub fn push_series(&mut self, heading: impl Render, cells: impl IntoIterator<Item: Render>) {
-        let cells: Vec<Markup> = cells.into_iter().map(|cell| cell.render()).collect();
+    pub fn push_series(&mut self, heading: impl ToHtml, cells: impl IntoIterator<Item: ToHtml>) {
+        let cells: Vec<Html> = cells.into_iter().map(|cell| cell.to_html()).collect();
 
-        let mut row: Vec<&dyn Render> = vec![&heading];
-        row.extend(cells.iter().map(|cell| cell as &dyn Render));
+        let mut row: Vec<&dyn ToHtml> = vec![&heading];
+        row.extend(cells.iter().map(|cell| cell as &dyn ToHtml));
         self.push(&row);
     }
 
     /// Adds a row with a CSS class.
-    pub fn push_with_class(&mut self, class: &str, cells: &[&dyn Render]) {
+    pub fn push_with_class(&mut self, class: &str, cells: &[&dyn ToHtml]) {
         debug_assert_eq!(cells.len(), self.columns.len(), "cells against headings");
 
         self.rows.push(html! {
             tr class=[(!class.is_empty()).then_some(class)] {
                 @for (position, (cell, (_, class))) in cells.iter().zip(&self.columns).enumerate() {
-                    @if position == 0 { th scope="row" class=[class] { (cell.render()) } } @else { td class=[class] { (cell.render()) } }
+                    @if position == 0 { th scope="row" class=[class] { (cell) } } @else { td class=[class] { (cell) } }
                 }
             }
         });
@@ -71,10 +81,10 @@ impl Table {
     }
 }
 
-impl Render for Table {
-    fn render(&self) -> Markup {
+impl ToHtml for Table {
+    fn append_html_to(&self, output: &mut Output) {
         // A wide table scrolls by itself, also by keyboard. The page as a whole never scrolls sideways.
-        html! {
+        output.push(html! {
             div.scroll tabindex="0" role="group" aria-label="table" {
                 table {
                     caption { span { (self.caption) } }
@@ -82,7 +92,7 @@ impl Render for Table {
                     tbody { @for row in &self.rows { (row) "\n" } }
                 }
             }
-        }
+        });
     }
 }
 
@@ -105,7 +115,7 @@ mod tests {
     fn a_table_escapes_captions_headings_and_cells() {
         let mut table = Table::new("a < b", &["<c>", "#n"]);
         table.push(&[&"<d>", &1]);
-        let html = table.render().into_string();
+        let html = table.to_html().into_string();
         assert!(html.contains("<caption><span>a &lt; b</span></caption>"));
         assert!(html.contains("&lt;c&gt;") && html.contains("&lt;d&gt;"));
         assert!(html.contains("<td class=\"num\">1</td>"));

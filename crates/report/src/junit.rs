@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use checker::Valid;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::ci_job::{CiFinding, CiJob, CiRun};
 use crate::html::finish;
@@ -97,7 +97,7 @@ pub fn junit(job: &CiJob<'_>) -> String {
     }
 
     finish(html! {
-        (PreEscaped(r#"<?xml version="1.0" encoding="UTF-8"?>"#)) "\n"
+        (Html::from_already_escaped_const(r#"<?xml version="1.0" encoding="UTF-8"?>"#)) "\n"
         testsuites name="ordeal" { "\n" @for suite in &suites { (suite) "\n" } } "\n"
     })
 }
@@ -155,7 +155,7 @@ fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
     cases
 }
 
-fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> Markup {
+fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> Html {
     let results = || cases.iter().map(|(_, case)| case);
     let failed = results()
         .filter(|case| matches!(case, Case::Failed(..)))

@@ -1,6 +1,6 @@
 //! The page that compares replication modes: one table, then the lost writes of each mode.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::html::Table;
 use crate::sections::lost_writes;
@@ -76,10 +76,10 @@ fn table(rows: &[Row]) -> Table {
     table
 }
 
-fn lost(row: &Row) -> Markup {
+fn lost(row: &Row) -> Html {
     let lost = row.lost.as_deref().unwrap_or_default();
     if lost.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
     let caption = format!(
         "Acknowledged in {} and lost, by key and index",

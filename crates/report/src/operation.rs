@@ -1,7 +1,7 @@
 //! Descriptions of operations.
 
 use checker::Involved;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::units;
 use records::result::node_names::NodeNames;
@@ -26,7 +26,7 @@ pub fn actor(operation: &Involved, names: &NodeNames) -> String {
 }
 
 /// Returns an outcome in its colour.
-pub fn outcome(outcome: &str) -> Markup {
+pub fn outcome(outcome: &str) -> Html {
     let class = match outcome {
         "ok" => "ok",
         "fail" => "fail",

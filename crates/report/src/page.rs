@@ -1,9 +1,10 @@
 //! Assembly of the report's page from head, sections and footer.
 
 use checker::Valid;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::data::Data;
+use crate::html::{byte_length, is_empty};
 use crate::small_page::frame;
 use crate::{embed, plots, program, sections, timeline};
 use records::plan::CrashCommand;
@@ -47,7 +48,7 @@ pub fn page(data: &Data<'_>) -> String {
 
 /// Joins the parts. `embedded` returns the element with the data, and sentences about what it leaves
 /// out.
-fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -> String {
+fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> String {
     let mut left_out = Vec::new();
     let tone = match data.run.valid {
         Valid::Yes => "valid",
@@ -59,11 +60,11 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -
         true => "Lost writes",
     };
     let verdict = sections::verdict(data);
-    let mut named: Vec<(&str, &str, Markup)> = [
+    let mut named: Vec<(&str, &str, Html)> = [
         (
             "anomaly",
             wrong,
-            Some(sections::anomaly(data, &mut left_out)).filter(|section| !section.0.is_empty()),
+            Some(sections::anomaly(data, &mut left_out)).filter(|section| !is_empty(section)),
         ),
         (
             "assertions",
@@ -105,7 +106,7 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -
     let parts = parts.chain([&verdict, &embedded, &definitions]);
     let texts = (SCRIPT.into_iter().chain([STYLE])).chain(left_out.iter().map(String::as_str));
     let used = parts
-        .map(|part| part.0.len())
+        .map(byte_length)
         .chain(texts.map(str::len))
         .sum::<usize>()
         + SPARE;
@@ -135,7 +136,7 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Markup, Vec<String>)) -
             }
             footer { "Made by Ordeal " (data.run.plan.origin.version) " from the files of this run's directory." }
             (embedded)
-            script { (PreEscaped(format!("(() => {{\n'use strict';\n{}}})();", SCRIPT.concat()))) }
+            script { (Html::from_already_escaped(format!("(() => {{\n'use strict';\n{}}})();", SCRIPT.concat()))) }
         }
     };
     frame(&title(data), "", body)

@@ -1,6 +1,6 @@
 //! Static plots as separate SVG files, for papers and issues. Each file works by itself.
 
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::html::finish;
@@ -25,7 +25,7 @@ pub fn pictures(data: &Data<'_>) -> Vec<(String, String)> {
         let picture = file(
             &panel.title,
             view_box,
-            &html! { (definitions) (PreEscaped(content)) },
+            &html! { (definitions) (Html::from_already_escaped(content.to_owned())) },
         );
         Some((format!("{}.svg", name(&panel.title)), picture))
     });
@@ -38,11 +38,11 @@ pub fn pictures(data: &Data<'_>) -> Vec<(String, String)> {
 }
 
 /// Returns an SVG file with the colours that its content refers to.
-pub(super) fn file(title: &str, view_box: &str, content: &Markup) -> String {
+pub(super) fn file(title: &str, view_box: &str, content: &Html) -> String {
     finish(html! {
         svg xmlns="http://www.w3.org/2000/svg" viewBox=(view_box) role="img" {
             title { (title) }
-            style { (PreEscaped(palette::style_sheet())) (PreEscaped(STYLE)) }
+            style { (Html::from_already_escaped(palette::style_sheet())) (Html::from_already_escaped_const(STYLE)) }
             (content)
         }
     })

@@ -1,7 +1,7 @@
 //! The page of `ordeal crash`. Its user has written a setup, a program and a check, and knows no nodes, clients or faults.
 
 use checker::Valid;
-use maud::{Markup, PreEscaped, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::html::Table;
@@ -109,13 +109,13 @@ pub(crate) fn page(data: &Data<'_>, command: &CrashCommand) -> String {
                 section { h2 { "The test" } (test(run, command)) }
             }
             footer { "Made by Ordeal " (run.plan.origin.version) " from the files of this run's directory." }
-            script { (PreEscaped(SCRIPT)) }
+            script { (Html::from_already_escaped_const(SCRIPT)) }
         }
     };
     frame(&format!("{word}: {}", command.program_line()), "", body)
 }
 
-fn failure(run: &Run, account: &Account) -> Markup {
+fn failure(run: &Run, account: &Account) -> Html {
     let detection = &account.detection;
     if let Some(copy) = crash_state::FailedCopy::of(detection) {
         return crash_state::html::opening(copy, None);
@@ -127,7 +127,7 @@ fn failure(run: &Run, account: &Account) -> Markup {
     }
 }
 
-fn results(run: &Run) -> Markup {
+fn results(run: &Run) -> Html {
     html! {
         @for check in run.verdicts.iter().filter(|check| concerns_user(check)) {
             @if check.valid == Valid::Yes {
@@ -140,7 +140,7 @@ fn results(run: &Run) -> Markup {
 }
 
 /// Returns the last calls and the replay of each failed state. The headline already describes the first state.
-fn failed_states(data: &Data<'_>) -> Markup {
+fn failed_states(data: &Data<'_>) -> Html {
     let detections = data.detections.iter().enumerate();
     let copies = detections
         .filter_map(|(at, detection)| Some((at, crash_state::FailedCopy::of(detection)?)));
@@ -157,7 +157,7 @@ fn failed_states(data: &Data<'_>) -> Markup {
     }
 }
 
-fn test(run: &Run, command: &CrashCommand) -> Markup {
+fn test(run: &Run, command: &CrashCommand) -> Html {
     let plan = &run.plan;
     let mut table = Table::new("Commands and settings", &["Part", "Value"]);
     for (label, text) in commands(command) {

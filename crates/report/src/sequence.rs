@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::units::{count, counted};
 use console::markdown::{cell, code};
@@ -67,7 +67,7 @@ pub(crate) fn lines(account: &Account) -> Vec<String> {
 }
 
 /// Returns the same for a page.
-pub(crate) fn html(account: &Account) -> Markup {
+pub(crate) fn html(account: &Account) -> Html {
     html! {
         @if let Some(played) = &account.sequence {
             p.prose { (introduction(played)) ":" }

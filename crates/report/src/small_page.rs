@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 
 use crate::html::finish;
 use crate::palette;
@@ -11,7 +11,7 @@ use console::exit::RunVerdict;
 const STYLE: &str = concat!(include_str!("style.css"), include_str!("plots.css"));
 
 /// Returns a whole page. It loads nothing.
-pub fn small_page(title: &str, heading: &str, about: &str, body: Markup) -> String {
+pub fn small_page(title: &str, heading: &str, about: &str, body: Html) -> String {
     let body = html! {
         body {
             main {
@@ -24,7 +24,7 @@ pub fn small_page(title: &str, heading: &str, about: &str, body: Markup) -> Stri
 }
 
 /// Returns a page with the element `body`. `style` is added to that of all pages.
-pub fn frame(title: &str, style: &str, body: Markup) -> String {
+pub fn frame(title: &str, style: &'static str, body: Html) -> String {
     finish(html! {
         (DOCTYPE)
         html lang="en" {
@@ -34,7 +34,11 @@ pub fn frame(title: &str, style: &str, body: Markup) -> String {
                 meta name="color-scheme" content="light dark";
                 link rel="icon" href="data:,";
                 title { (title) }
-                style { (PreEscaped(palette::style_sheet())) (PreEscaped(STYLE)) (PreEscaped(style)) }
+                style {
+                    (Html::from_already_escaped(palette::style_sheet()))
+                    (Html::from_already_escaped_const(STYLE))
+                    (Html::from_already_escaped_const(style))
+                }
             }
             (body)
         }
@@ -42,7 +46,7 @@ pub fn frame(title: &str, style: &str, body: Markup) -> String {
 }
 
 /// Returns the coloured word for a verdict. It links to the report, if the run has a folder.
-pub fn verdict(verdict: RunVerdict, run: Option<&Path>) -> Markup {
+pub fn verdict(verdict: RunVerdict, run: Option<&Path>) -> Html {
     let tone = match verdict {
         RunVerdict::Valid => " valid",
         RunVerdict::Unknown => "",

@@ -1,6 +1,6 @@
 //! Shows where a node waited or crashed: in a few lines for the terminal, and with whole stacks for pages and reports.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use console::counts::counted;
 use console::markdown;
@@ -25,7 +25,7 @@ pub fn lines(dumps: &[Dump]) -> Vec<String> {
 }
 
 /// Returns markup for a page. It is empty without dumps.
-pub fn html(dumps: &[Dump]) -> Markup {
+pub fn html(dumps: &[Dump]) -> Html {
     html! {
         @for dump in dumps {
             p { (dump.heading()) ":" }
@@ -152,7 +152,7 @@ mod tests {
             vec![group(Kind::Thread, "<b>\n```", "main")],
         );
 
-        assert!(!html(&dumps).0.contains("<b>"));
+        assert!(!html(&dumps).into_string().contains("<b>"));
         assert!(markdown(&dumps).contains("````text\n<b>"));
     }
 }

@@ -1,16 +1,16 @@
 //! The details of an account in HTML. The report of a run and the card of a finding share these parts.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::account::{core, request_words, words};
-use crate::html::Table;
+use crate::html::{Table, is_empty};
 use crate::units;
 use records::result::account::{Account, PowerLoss, Role};
 use records::result::failure::Detection;
 use records::run::calls;
 
 /// Returns why a detection is a failure, with the output or the line of the log that says more.
-pub fn explanation(detection: &Detection) -> Markup {
+pub fn explanation(detection: &Detection) -> Html {
     html! {
         @if let Some(output) = detection.output() {
             blockquote {
@@ -30,7 +30,7 @@ pub fn explanation(detection: &Detection) -> Markup {
 }
 
 /// Returns the last operations on the key and the faults between them, and then the failed requests. Empty if there are none.
-pub fn table(account: &Account) -> Markup {
+pub fn table(account: &Account) -> Html {
     let caption = match &account.detection.key {
         Some(key) => format!("The last operations on key {key}"),
         None => "The operations involved".into(),
@@ -54,7 +54,7 @@ pub fn table(account: &Account) -> Markup {
 }
 
 /// Returns the short answers about an account, each with its question.
-pub fn answers(account: &Account) -> Vec<(&'static str, Markup)> {
+pub fn answers(account: &Account) -> Vec<(&'static str, Html)> {
     let certain =
         (account.detection.certain_ns).filter(|_| account.detection.crash_state.is_none());
     let certain = certain.map(|at_ns| format!("{} into the run", units::moment(at_ns)));
@@ -75,22 +75,22 @@ pub fn answers(account: &Account) -> Vec<(&'static str, Markup)> {
 }
 
 /// Returns the items of an answer. It is empty without any.
-pub fn list(items: impl IntoIterator<Item: Render>) -> Markup {
+pub fn list(items: impl IntoIterator<Item: ToHtml>) -> Html {
     let items: Vec<_> = items.into_iter().collect();
 
     match &items[..] {
         [] => html! {},
-        [only] => only.render(),
+        [only] => only.to_html(),
         several => html! { ul { @for item in several { li { (item) } } } },
     }
 }
 
 /// Returns the questions that have an answer.
-pub fn questions(answers: &[(&str, Markup)]) -> Markup {
+pub fn questions(answers: &[(&str, Html)]) -> Html {
     html! {
         dl.answers {
             @for (question, answer) in answers {
-                @if !answer.0.is_empty() { div { dt { (question) } dd { (answer) } } }
+                @if !is_empty(answer) { div { dt { (question) } dd { (answer) } } }
             }
         }
     }

@@ -1,6 +1,6 @@
 //! The failed requests of an account, for the terminal, the pages and `report.md`.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use sandbox_types::http::Means;
 
 use crate::html::Table;
@@ -37,7 +37,7 @@ pub fn lines(account: &Account) -> Vec<String> {
 }
 
 /// Returns a table for each suspect.
-pub fn html(account: &Account) -> Markup {
+pub fn html(account: &Account) -> Html {
     let table = |failed: &FailedRequest| {
         let caption = "A request that a fault hit, and the others on its path";
         let mut table = Table::new(caption, &["Time", "Between", "Request", "Outcome"]);

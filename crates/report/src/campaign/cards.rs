@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::account::html::{self as account, list};
 use crate::campaign::CampaignPage;
@@ -21,7 +21,7 @@ const MOST_LINKS: usize = 5;
 
 const LEGEND: &str = "Each square is a night, and the last is this one: × seen, ✓ its replays were valid, · neither.";
 
-pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
+pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     let summary = page.summary;
     let unfolded = if summary.findings.len() > UNFOLDED {
         1
@@ -51,7 +51,7 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     }
 }
 
-fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Markup {
+fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Html {
     let summary = page.summary;
     let tone = if summary.fails(finding) {
         "failing"
@@ -142,7 +142,7 @@ fn share(summary: &Summary<'_>, finding: &Finding, own_runs: usize) -> String {
 }
 
 /// Returns the best result of the experiments, with its label: the cause, or else something that the failure needs.
-fn proven(finding: &Finding) -> Option<(&'static str, Markup)> {
+fn proven(finding: &Finding) -> Option<(&'static str, Html)> {
     if finding.has_cause() {
         return Some(("Cause", cause::short_html(finding)));
     }
@@ -156,7 +156,7 @@ fn proven(finding: &Finding) -> Option<(&'static str, Markup)> {
 }
 
 /// Answers the questions of the morning, as far as the campaign can.
-fn answers(page: &CampaignPage<'_>, finding: &Finding) -> Markup {
+fn answers(page: &CampaignPage<'_>, finding: &Finding) -> Html {
     let entry = finding.entry(page.summary.known);
 
     let mut reproduction = Vec::from_iter(finding.reproduction());
@@ -201,7 +201,7 @@ fn answers(page: &CampaignPage<'_>, finding: &Finding) -> Markup {
     account::questions(&rows)
 }
 
-fn claim(claim: &Claim) -> Markup {
+fn claim(claim: &Claim) -> Html {
     html! {
         @if claim.shows_need() { strong { (claim.sentence()) } } @else { (claim.sentence()) }
     }
@@ -230,7 +230,7 @@ fn circumstances(finding: &Finding) -> Option<String> {
         .reduce(|all, next| format!("{all} {next}"))
 }
 
-fn links(page: &CampaignPage<'_>, finding: &Finding) -> Markup {
+fn links(page: &CampaignPage<'_>, finding: &Finding) -> Html {
     let directory = finding.directory();
     let own = [
         page.link(
@@ -256,7 +256,7 @@ fn links(page: &CampaignPage<'_>, finding: &Finding) -> Markup {
 }
 
 /// Returns the strip of the last nights, which ends with this one. Signs repeat what the colours say.
-fn nights(finding: &Finding) -> Markup {
+fn nights(finding: &Finding) -> Html {
     let mut cells = Vec::new();
     for (position, counts) in finding.nights.iter().chain([&finding.tonight]).enumerate() {
         let (class, sign, result) = match *counts {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::campaign::{CampaignPage, grouped};
 use crate::html::Table;
@@ -34,7 +34,7 @@ pub(super) struct Untried<'a> {
     pub(super) workloads: Vec<&'a str>,
 }
 
-pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
+pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     html! { @for (system, cells) in by_system(page) { (grid(page, system, &cells)) } }
 }
 
@@ -106,7 +106,7 @@ fn count<'a>(runs: &[&'a Record], known: &Known) -> Cells<'a> {
     cells
 }
 
-fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Markup {
+fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Html {
     let (tried_faults, mut workloads): (BTreeSet<&str>, BTreeSet<&str>) =
         cells.keys().copied().unzip();
     workloads.extend(page.workloads.iter().map(String::as_str));
@@ -135,7 +135,7 @@ fn grid(page: &CampaignPage<'_>, system: &str, cells: &Cells<'_>) -> Markup {
     }
 }
 
-fn draw(cell: Option<Cell>) -> Markup {
+fn draw(cell: Option<Cell>) -> Html {
     let (class, content) = match cell {
         None => ("idle", "–".into()),
         Some(Cell { tested: 0, .. }) => ("unsure", "?".into()),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::campaign::{CampaignPage, grouped};
 use crate::html::Table;
@@ -12,7 +12,7 @@ use stdx::median::median;
 use verdict::findings::Summary;
 
 /// Returns the table of the worst outages, by fault and database.
-pub(super) fn outages(summary: &Summary<'_>) -> Markup {
+pub(super) fn outages(summary: &Summary<'_>) -> Html {
     let records = &summary.runs;
     let systems = grouped(records, |record| &record.system);
     let mut worst: BTreeMap<&str, BTreeMap<&str, f64>> = BTreeMap::new();
@@ -24,7 +24,7 @@ pub(super) fn outages(summary: &Summary<'_>) -> Markup {
         }
     }
     if worst.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
 
     let names: Vec<String> = systems
@@ -43,12 +43,12 @@ pub(super) fn outages(summary: &Summary<'_>) -> Markup {
         });
         table.push_series(fault, times);
     }
-    table.render()
+    table.to_html()
 }
 
 /// Returns the table of trends. It compares only runs with the same settings on machines of the same
 /// size, so a row can have gaps.
-pub(super) fn trends(page: &CampaignPage<'_>) -> Markup {
+pub(super) fn trends(page: &CampaignPage<'_>) -> Html {
     let earlier = Vec::from_iter(page.earlier.iter().map(Vec::from_iter));
     let campaigns = earlier.iter().chain([&page.summary.runs]);
     let campaigns: Vec<_> = campaigns

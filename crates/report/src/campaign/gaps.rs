@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::campaign::{CampaignPage, coverage, list};
 use records::run::assertions::Reach;
@@ -32,7 +32,7 @@ fn names<'a>(all: impl IntoIterator<Item = &'a IdleFaults>) -> BTreeSet<&'a str>
 }
 
 /// Returns the list. It is empty if the campaign knows of no gap.
-pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
+pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     let summary = page.summary;
 
     // Each swarm of a campaign has its own idle faults, and one may have injected a fault that another has not.
@@ -62,7 +62,7 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
 }
 
 /// Returns one item for the plain faults, and one for the scenarios of each other fault.
-fn idle_items(which: &str, names: &BTreeSet<&str>) -> Vec<Markup> {
+fn idle_items(which: &str, names: &BTreeSet<&str>) -> Vec<Html> {
     let mut by_fault: BTreeMap<Option<&str>, Vec<&str>> = BTreeMap::new();
     for name in names {
         match name.split_once(':') {
@@ -79,7 +79,7 @@ fn idle_items(which: &str, names: &BTreeSet<&str>) -> Vec<Markup> {
 }
 
 /// Returns the items for the empty rows and columns of the grids, without the faults that other items name.
-fn untried_items(page: &CampaignPage<'_>) -> Vec<Markup> {
+fn untried_items(page: &CampaignPage<'_>) -> Vec<Html> {
     let systems = coverage::untried(page);
 
     // Idle scenarios name no system, so they stand for their fault only if there is a single system.
@@ -112,7 +112,7 @@ fn untried_items(page: &CampaignPage<'_>) -> Vec<Markup> {
     items
 }
 
-fn item(label: &str, names: &[&str]) -> Markup {
+fn item(label: &str, names: &[&str]) -> Html {
     html! {
         b { (label) ":" }
         @for name in names { " " code { (name) } }

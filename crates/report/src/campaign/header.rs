@@ -1,6 +1,6 @@
 //! The top of the page: the result of the night in one line.
 
-use maud::{Markup, Render, html};
+use maud::{Output, ToHtml, html};
 
 use crate::campaign::{CampaignPage, IdleFaults, tally, work};
 use crate::story;
@@ -125,20 +125,20 @@ fn open_findings(summary: &Summary<'_>) -> usize {
         .count()
 }
 
-impl Render for Header<'_> {
-    fn render(&self) -> Markup {
+impl ToHtml for Header<'_> {
+    fn append_html_to(&self, output: &mut Output) {
         let summary = self.page.summary;
         let systems = super::grouped(&summary.runs, |run| summary.name_of(&run.system));
         let name = self.name();
         let about: Vec<&str> = systems.into_keys().chain([name.as_str()]).collect();
 
-        html! {
+        output.push(html! {
             header.verdict {
                 p.run { (about.join(" · ")) }
                 h1 { strong { (self.result) ":" } " " (self.reason) }
                 p { (self.page.state) }
                 @if let Some(work) = work(&summary.runs) { p { "This rests on " (work) "." } }
             }
-        }
+        });
     }
 }

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::campaign::{CampaignPage, grouped, list};
-use crate::html::Table;
+use crate::html::{Table, is_empty};
 use crate::units;
 use records::faults::half_working;
 use records::result::liveness::{Breach, Rule};
@@ -24,7 +24,7 @@ struct Row<'a> {
 }
 
 /// Returns a table for each database, and the worst breach of each kind that is no failure.
-pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
+pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     let mut searches = page.summary.runs.clone();
     searches.retain(|run| !run.purpose.is_about_finding() && !run.liveness.is_empty());
 
@@ -44,7 +44,7 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
         @for (system, runs) in grouped(&searches, |run| &run.system) {
             (table(page.summary.name_of(system), &rows(&runs)))
         }
-        @if !items.0.is_empty() {
+        @if !is_empty(&items) {
             h3 { "Seen, but no failure" }
             p { "These are no failures, because " code { "serves_through" } " does not cover them, or for the reason that they give." }
             (items)

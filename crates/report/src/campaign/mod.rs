@@ -15,8 +15,9 @@ mod work;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use maud::{Markup, PreEscaped, Render, html};
+use maud::{Html, ToHtml, html};
 
+use crate::html::is_empty;
 use crate::small_page::frame;
 use records::series::campaign::Shard;
 use records::series::record::Record;
@@ -60,7 +61,7 @@ pub struct CampaignPage<'a> {
 
 impl CampaignPage<'_> {
     /// Returns a link to a file in the campaign's directory. `None` if it is not there, as after a run was thinned out.
-    fn link(&self, file: &Path, label: &str) -> Option<Markup> {
+    fn link(&self, file: &Path, label: &str) -> Option<Html> {
         let link = || html! { a href=(file.display()) { (label) } };
         self.out.join(file).is_file().then(link)
     }
@@ -78,7 +79,7 @@ pub fn campaign(page: &CampaignPage<'_>) -> String {
         ("outages", "Worst outages", figures::outages(page.summary)),
         ("trends", "Trends", figures::trends(page)),
     ];
-    sections.retain(|(_, _, content)| !content.0.is_empty());
+    sections.retain(|(_, _, content)| !is_empty(content));
 
     let header = header::Header::of(page);
     let body = html! {
@@ -92,7 +93,7 @@ pub fn campaign(page: &CampaignPage<'_>) -> String {
                     section id=(id) { h2 { (title) } (content) }
                 }
             }
-            script { (PreEscaped(SCRIPT)) }
+            script { (Html::from_already_escaped_const(SCRIPT)) }
         }
     };
     frame(&header.title(), STYLE, body)
@@ -111,7 +112,7 @@ fn grouped<'a, K: Ord>(
 }
 
 /// Returns a list. It is empty without items.
-fn list(items: impl IntoIterator<Item: Render>) -> Markup {
+fn list(items: impl IntoIterator<Item: ToHtml>) -> Html {
     let mut items = items.into_iter().peekable();
     html! {
         @if items.peek().is_some() {

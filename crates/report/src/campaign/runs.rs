@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::campaign::{CampaignPage, grouped};
 use crate::html::Table;
@@ -15,7 +15,7 @@ use verdict::metrics::proportion;
 /// Most runs that the page lists.
 const MOST_LISTED: usize = 200;
 
-pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
+pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     let mut table = Table::new(
         "The failure rate is the share of runs in which the database failed, with its 95\u{a0}% confidence interval.",
         &["System, workload and faults", "Results", "#Failure rate"],
@@ -28,7 +28,7 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Markup {
     html! { @if !table.is_empty() { (table) (not_valid(page)) (valid(page)) } }
 }
 
-fn not_valid(page: &CampaignPage<'_>) -> Markup {
+fn not_valid(page: &CampaignPage<'_>) -> Html {
     let mut runs = page.summary.runs.clone();
     runs.retain(|run| run.verdict() != RunVerdict::Valid);
     runs.sort_by_key(|run| run.verdict().rank());
@@ -53,7 +53,7 @@ fn not_valid(page: &CampaignPage<'_>) -> Markup {
     folded("Runs that were not valid", runs.len(), &table)
 }
 
-fn valid(page: &CampaignPage<'_>) -> Markup {
+fn valid(page: &CampaignPage<'_>) -> Html {
     let mut runs = page.summary.runs.clone();
     runs.retain(|run| run.verdict() == RunVerdict::Valid);
 
@@ -73,7 +73,7 @@ fn name(page: &CampaignPage<'_>, run: &Record) -> String {
     format!("{}, seed {}", page.summary.combination(run), run.seed)
 }
 
-fn folded(title: &str, runs: usize, table: &Table) -> Markup {
+fn folded(title: &str, runs: usize, table: &Table) -> Html {
     html! {
         @if runs > 0 {
             details { summary { (title) " (" (count(runs as u64)) ")" } (table) }

@@ -1,6 +1,6 @@
 //! A failed crash state in HTML. The report of a run and the card of a finding share these parts.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Coverage, DIFFERENCE, FailedCopy, LAST_CALLS, call_rows, cause, crashes, has_cause};
 use crate::html::Table;
@@ -8,7 +8,7 @@ use crate::story::{capitalized, to_copy};
 use records::run::crash_states::CrashState;
 
 /// Returns the crash, the result and the cause. `proven` has a result of a finding's experiments, with its label.
-pub(crate) fn opening(copy: FailedCopy<'_>, proven: Option<(&str, Markup)>) -> Markup {
+pub(crate) fn opening(copy: FailedCopy<'_>, proven: Option<(&str, Html)>) -> Html {
     let is_proven = has_cause(copy.state);
 
     html! {
@@ -37,7 +37,7 @@ pub(crate) fn opening(copy: FailedCopy<'_>, proven: Option<(&str, Markup)>) -> M
 }
 
 /// Returns the table of the last calls. Empty for a state without calls.
-pub(crate) fn calls(state: &CrashState) -> Markup {
+pub(crate) fn calls(state: &CrashState) -> Html {
     let columns: &[&str] = if state.is_of_program() {
         &["#Time", "In the files", "Call"]
     } else {
@@ -58,7 +58,7 @@ pub(crate) fn calls(state: &CrashState) -> Markup {
 }
 
 /// Offers the command that replays a state, if its files are kept.
-pub(crate) fn replay(command: Option<&str>) -> Markup {
+pub(crate) fn replay(command: Option<&str>) -> Html {
     html! {
         @if let Some(command) = command {
             (to_copy(command))
@@ -68,7 +68,7 @@ pub(crate) fn replay(command: Option<&str>) -> Markup {
 }
 
 /// Says what the states of a run without a failure cover.
-pub(crate) fn coverage(summary: &str) -> Markup {
+pub(crate) fn coverage(summary: &str) -> Html {
     let coverage = Coverage::of(summary);
 
     html! {

@@ -13,7 +13,7 @@ mod messages;
 mod operations;
 mod series;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -52,7 +52,7 @@ struct Fault<'a> {
 }
 
 /// Returns the page's element with the data, and sentences about the data that was left out.
-pub fn embed(data: &Data<'_>) -> (Markup, Vec<String>) {
+pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
     let mut left_out = Vec::new();
     let operations = Operations::new(&data.run.history);
     let end_ns = ((0..operations.len()).map(|at| operations.get(at).end_ns))

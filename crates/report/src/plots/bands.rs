@@ -1,7 +1,7 @@
 //! Faults in the plots: shaded bands behind every plot, the line at the anomaly, and a strip with a
 //! row for each kind or shape of fault.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::fault_groups::FaultGroup;
@@ -16,7 +16,7 @@ pub const MOST_SHADED: usize = 30;
 
 /// Returns the SVG definitions `#bands` and `#moment`, each one unit wide and high. The page
 /// contains them once, and every plot refers to them.
-pub fn definitions(data: &Data<'_>) -> Markup {
+pub fn definitions(data: &Data<'_>) -> Html {
     let x = |ns: u64| ns as f64 / data.end_ns.max(1) as f64;
     let band = |class: &str, colour: Colour, from_ns: u64, to_ns: u64| {
         let left = x(from_ns);

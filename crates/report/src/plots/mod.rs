@@ -19,7 +19,7 @@ mod versions;
 pub use crate::plots::bands::{MOST_SHADED, definitions};
 pub use crate::plots::overview::overview;
 
-use maud::{Markup, PreEscaped, Render, html};
+use maud::{Html, Output, ToHtml, html};
 
 use crate::data::Data;
 use crate::palette::Colour;
@@ -38,9 +38,9 @@ pub struct Panel {
     pub left_out: Option<String>,
 }
 
-impl Render for Panel {
-    fn render(&self) -> Markup {
-        html! {
+impl ToHtml for Panel {
+    fn append_html_to(&self, output: &mut Output) {
+        output.push(html! {
             figure.panel {
                 figcaption {
                     h3 { (self.title) }
@@ -55,11 +55,11 @@ impl Render for Panel {
                 }
                 @match &self.svg {
                     // `plotters` has escaped the labels.
-                    Ok(svg) => { div role="img" aria-label={ (self.title) ": " (self.about) } { (PreEscaped(svg)) } }
+                    Ok(svg) => { div role="img" aria-label={ (self.title) ": " (self.about) } { (Html::from_already_escaped(svg.clone())) } }
                     Err(why) => { p { "This plot could not be drawn: " (why) "." } }
                 }
             }
-        }
+        });
     }
 }
 
@@ -79,7 +79,7 @@ pub fn panels(data: &Data<'_>) -> Vec<Panel> {
 }
 
 /// Returns the panels one below the other. On a narrow screen they scroll sideways together.
-pub fn stack(panels: &[Panel]) -> Markup {
+pub fn stack(panels: &[Panel]) -> Html {
     html! {
         div.scroll.axis tabindex="0" role="group" aria-label="plots over time" {
             div.panels { @for panel in panels { (panel) } }

@@ -1,7 +1,7 @@
 //! First drawing of the page. It shows faults, the service that clients got, and the anomaly on one
 //! time axis.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::account::words;
 use crate::data::Data;
@@ -15,7 +15,7 @@ use crate::units;
 ///
 /// The result contains one version for wide screens and one for narrow screens. The style sheet
 /// shows the version that fits. The script replaces both by plots that zoom.
-pub fn overview(data: &Data<'_>) -> Markup {
+pub fn overview(data: &Data<'_>) -> Html {
     html! {
         div.overview {
             div id="live-overview" hidden {}

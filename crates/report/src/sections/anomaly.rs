@@ -2,7 +2,7 @@
 //! operations involved.
 
 use checker::AnomalyKind;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::account::{html, words};
 use crate::data::Data;
@@ -20,7 +20,7 @@ const ROWS: usize = 40;
 
 /// Returns the section: the violations, the nodes that are down, and the result of every check. A run without a failure
 /// shows its checks at the top of the page, so this section then has only the lost writes that a promise allows.
-pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
+pub fn anomaly(data: &Data<'_>, left_out: &mut Vec<String>) -> Html {
     let mut violations: Vec<(&Detection, &Proof)> = (data.detections.iter())
         .filter_map(|detection| Some((detection, detection.proof.as_ref()?)))
         .collect();
@@ -47,7 +47,7 @@ fn article(
     detection: &Detection,
     violation: &Proof,
     left_out: &mut Vec<String>,
-) -> Markup {
+) -> Html {
     let is_on_first_screen = data
         .first()
         .is_some_and(|first| std::ptr::eq(first, detection));
@@ -88,7 +88,7 @@ fn gloss(detection: &Detection) -> &'static str {
     }
 }
 
-fn operations(data: &Data<'_>, violation: &Proof, left_out: &mut Vec<String>) -> Markup {
+fn operations(data: &Data<'_>, violation: &Proof, left_out: &mut Vec<String>) -> Html {
     let mut table = Table::new(
         "The operations involved; those that the contradiction needs are marked",
         &[
@@ -130,5 +130,5 @@ fn operations(data: &Data<'_>, violation: &Proof, left_out: &mut Vec<String>) ->
             units::counted((violation.operations.len() - ROWS) as u64, "operation")
         ));
     }
-    table.render()
+    table.to_html()
 }

@@ -1,7 +1,7 @@
 //! The result of each check, with the sentence that gives its evidence.
 
 use checker::Valid;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::sections::word;
@@ -35,13 +35,13 @@ pub(super) fn tally(data: &Data<'_>) -> Option<String> {
 }
 
 /// Lists all checks of a run without a failure. Nothing is folded, because a verdict is worth only as much as its evidence.
-pub(super) fn evidence(data: &Data<'_>) -> Markup {
+pub(super) fn evidence(data: &Data<'_>) -> Html {
     let (passed, others) = by_result(data);
     list(&[others, passed].concat())
 }
 
 /// Lists the checks of a run with a failure. Those that passed are folded.
-pub(super) fn beside_failure(data: &Data<'_>) -> Markup {
+pub(super) fn beside_failure(data: &Data<'_>) -> Html {
     let (passed, others) = by_result(data);
 
     html! {
@@ -59,7 +59,7 @@ fn names(checks: &[&CheckVerdict]) -> String {
     Vec::from_iter(checks.iter().map(|check| check.checker.as_str())).join(", ")
 }
 
-fn list(checks: &[&CheckVerdict]) -> Markup {
+fn list(checks: &[&CheckVerdict]) -> Html {
     html! {
         @if !checks.is_empty() {
             dl.checks aria-label="Checks" {
@@ -74,7 +74,7 @@ fn list(checks: &[&CheckVerdict]) -> Markup {
     }
 }
 
-fn mark(valid: Valid) -> Markup {
+fn mark(valid: Valid) -> Html {
     let sign = match valid {
         Valid::Yes => "✓",
         Valid::Unknown => "?",
@@ -84,7 +84,7 @@ fn mark(valid: Valid) -> Markup {
     html! { span class={ "badge " (word.to_lowercase()) } role="img" aria-label=(word) title=(word) { (sign) } }
 }
 
-fn sentence(check: &CheckVerdict) -> Markup {
+fn sentence(check: &CheckVerdict) -> Html {
     let summary = plain(&check.summary).trim_end_matches('.');
 
     if check.valid != Valid::Yes {

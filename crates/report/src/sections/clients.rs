@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checker::Kind;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::data::Data;
 use crate::html::Table;
@@ -18,7 +18,7 @@ const ERRORS: usize = 10;
 const ROWS: usize = 50;
 
 /// Returns the section.
-pub fn clients(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
+pub fn clients(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     if data.counts.total() == 0 {
         return Some(html! { p { "Clients invoked no operation." } });
     }
@@ -96,7 +96,7 @@ fn add_row(table: &mut Table, class: &str, name: &str, samples: impl Iterator<It
     );
 }
 
-fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
+fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> Html {
     let mut by_text: BTreeMap<(&str, &str), u64> = BTreeMap::new();
     let columns = data.run.history.columns();
     for event in 0..columns.len() {
@@ -132,5 +132,5 @@ fn errors(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
                 .replace("errors", "error")
         ));
     }
-    table.render()
+    table.to_html()
 }

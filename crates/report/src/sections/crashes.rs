@@ -1,7 +1,7 @@
 //! Nodes that crashed or did not come back, each with the line of its log that says why and the files that power losses
 //! changed. Also the failed crash states that the first screen has no room for.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::account::{html, words};
 use crate::crash_state::{self, FailedCopy};
@@ -12,7 +12,7 @@ use records::result::failure::Detection;
 use verdict::accounts::losses;
 
 /// Returns an article for each node that is down or has reported a bug, or for a cluster that did not recover.
-pub fn articles(data: &Data<'_>) -> Markup {
+pub fn articles(data: &Data<'_>) -> Html {
     let is_down = |detection: &&Detection| {
         detection.crash_state.is_none()
             && matches!(
@@ -46,7 +46,7 @@ fn further_copies<'a>(data: &Data<'a>) -> impl Iterator<Item = FailedCopy<'a>> {
 }
 
 /// Returns the files of each power loss that may explain a detection. Only the likeliest is unfolded.
-pub fn power_losses(data: &Data<'_>, detection: &Detection) -> Markup {
+pub fn power_losses(data: &Data<'_>, detection: &Detection) -> Html {
     html! {
         @for (position, loss) in losses::suspects(data.run, detection).iter().enumerate() {
             details.losses open[position == 0] {

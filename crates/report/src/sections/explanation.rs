@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use checker::Valid;
-use maud::{Markup, Render};
+use maud::{Html, ToHtml};
 
 use crate::account::{html, words};
 use crate::data::Data;
@@ -17,13 +17,13 @@ use verdict::metrics::outages::Outage;
 const NAMED: usize = 10;
 
 /// Returns the questions with their answers.
-pub fn answers(data: &Data<'_>) -> Markup {
+pub fn answers(data: &Data<'_>) -> Html {
     let mut answers = data.account.as_ref().map(html::answers).unwrap_or_default();
 
     let moment_ns = data
         .first()
         .and_then(|first| first.proof.as_ref().and(first.at_ns));
-    let without_service = without_service(data, moment_ns).render();
+    let without_service = without_service(data, moment_ns).to_html();
     if data.run.plan.has_clients() {
         answers.push(("Clients without service", without_service));
     }

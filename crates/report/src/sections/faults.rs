@@ -1,7 +1,7 @@
 //! Section about faults: the injected faults, their measured effects, and the service that clients
 //! got meanwhile.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::data::Data;
 use crate::fault_groups::FaultGroup;
@@ -18,7 +18,7 @@ const ROWS: usize = 1_000;
 const FEW: usize = 12;
 
 /// Returns the section.
-pub fn faults(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
+pub fn faults(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     if data.faults().is_empty() {
         return Some(html! { p { "No faults were planned: the cluster was left alone." } });
     }
@@ -78,7 +78,7 @@ impl<'a> Service<'a> {
     }
 
     /// Returns the class and the heading of its row.
-    fn heading(&self) -> (&'static str, Markup) {
+    fn heading(&self) -> (&'static str, Html) {
         match self.group {
             None => ("quiet", html! { "no fault" }),
             Some(group) if group.shape.is_some() => ("shape", html! { (group.label()) }),
@@ -160,13 +160,13 @@ fn positive(ns: u64) -> Option<u64> {
 }
 
 /// Returns a duration on a bar, which compares it with the highest of its column.
-fn meter(ns: Option<u64>, highest_ns: Option<u64>) -> Markup {
+fn meter(ns: Option<u64>, highest_ns: Option<u64>) -> Html {
     let percent = ns.unwrap_or(0).saturating_mul(100) / highest_ns.unwrap_or(0).max(1);
     html! { span.meter style={ "--share:" (percent) "%" } { (duration(ns)) } }
 }
 
 /// Returns a table of all single faults. It is folded if there are many.
-fn each(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
+fn each(data: &Data<'_>, left_out: &mut Vec<String>) -> Html {
     let injections = &data.run.injections;
     if injections.is_empty() {
         return html! { p { "None was inflicted." } };
@@ -197,8 +197,8 @@ fn each(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
         let name = html! { (injection.id) " " (injection.fault) " " (injection.shape) br; small { (injection.description) } };
         let cells = injection_cells(data, injection, window);
 
-        let mut row: Vec<&dyn Render> = vec![&name];
-        row.extend(cells.iter().map(|cell| cell as &dyn Render));
+        let mut row: Vec<&dyn ToHtml> = vec![&name];
+        row.extend(cells.iter().map(|cell| cell as &dyn ToHtml));
         table.push_with_class(class, &row);
     }
     if injections.len() > ROWS {

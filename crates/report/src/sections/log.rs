@@ -1,7 +1,7 @@
 //! Section about leaders and logs: elections, rolled back entries, and acknowledged writes that
 //! were lost.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::html::Table;
@@ -12,7 +12,7 @@ use verdict::metrics::rollbacks::ranges;
 const ROWS: usize = 100;
 
 /// Returns the section. `None` if the run shows neither leaders nor logs.
-pub fn log(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
+pub fn log(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     if !data.has_leaders() && data.rollbacks.all.is_empty() {
         return None;
     }
@@ -46,7 +46,7 @@ pub fn log(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
     })
 }
 
-fn rollbacks(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
+fn rollbacks(data: &Data<'_>, left_out: &mut Vec<String>) -> Html {
     let rollbacks = &data.rollbacks;
     if rollbacks.all.is_empty() {
         return html! { p { "No log entry was rolled back on any node." } };
@@ -89,7 +89,7 @@ fn rollbacks(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
 }
 
 /// Returns the entries that were acknowledged, and then rolled back.
-fn acknowledged(data: &Data<'_>) -> Markup {
+fn acknowledged(data: &Data<'_>) -> Html {
     let entries = &data.rollbacks.betrayed;
     let mut table = Table::new(
         "Acknowledged, then rolled back",

@@ -1,6 +1,6 @@
 //! Acknowledged writes that the database lost.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::data::Data;
 use crate::html::Table;
@@ -12,7 +12,7 @@ use verdict::checks::catalogue;
 const ROWS: usize = 500;
 
 /// Returns a table of the lost writes. Empty if there are none.
-pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
+pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> Html {
     let Some(verdict) = data
         .run
         .verdicts
@@ -43,7 +43,7 @@ pub fn lost(data: &Data<'_>, left_out: &mut Vec<String>) -> Markup {
 }
 
 /// Returns a table of the first lost writes.
-pub fn table(caption: &str, lost: &[LostWrite]) -> Markup {
+pub fn table(caption: &str, lost: &[LostWrite]) -> Html {
     let columns = [
         "Key",
         "Write",
@@ -81,7 +81,7 @@ pub fn table(caption: &str, lost: &[LostWrite]) -> Markup {
         row.extend(has_allowed.then_some(allowed));
         table.push_series(&row[0], &row[1..]);
     }
-    table.render()
+    table.to_html()
 }
 
 #[cfg(test)]

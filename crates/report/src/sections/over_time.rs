@@ -1,12 +1,12 @@
 //! Section with all plots over one time axis.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::{fault_styles, plots};
 
 /// Returns the section.
-pub fn over_time(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
+pub fn over_time(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     let panels = data.panels();
     if panels.is_empty() {
         return Some(html! { p { "Nothing happened that could be drawn." } });

@@ -1,7 +1,7 @@
 //! Last sections of the page: the plan, the machine, stalls of the harness, raw files, and the data
 //! that the page leaves out.
 
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::data::Data;
 use crate::html::Table;
@@ -12,11 +12,11 @@ use records::run::observation::Observation;
 const STALLS: usize = 20;
 
 /// Returns the section about the plan, the machine, stalls and files.
-pub fn setup(data: &Data<'_>) -> Markup {
+pub fn setup(data: &Data<'_>) -> Html {
     html! { (plan(data)) (environment(data)) (stalls(data)) (files(data)) }
 }
 
-fn plan(data: &Data<'_>) -> Markup {
+fn plan(data: &Data<'_>) -> Html {
     let plan = &data.run.plan;
     let ns = |time: std::time::Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let list = |names: &[String]| match names {
@@ -75,21 +75,21 @@ fn plan(data: &Data<'_>) -> Markup {
     for (name, value) in rows {
         table.push(&[&name, &value]);
     }
-    table.render()
+    table.to_html()
 }
 
-fn environment(data: &Data<'_>) -> Markup {
+fn environment(data: &Data<'_>) -> Html {
     if data.run.environment.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
     let mut table = Table::new("The machine and the run", &["Fact", "Value"]);
     for (name, value) in &data.run.environment {
         table.push(&[name, value]);
     }
-    table.render()
+    table.to_html()
 }
 
-fn stalls(data: &Data<'_>) -> Markup {
+fn stalls(data: &Data<'_>) -> Html {
     let mut stalls: Vec<(u64, u64)> = data.stalls().collect();
     if stalls.is_empty() {
         return html! { p { "The harness itself was never kept waiting by the machine (no stall was recorded)." } };
@@ -108,10 +108,10 @@ fn stalls(data: &Data<'_>) -> Markup {
     for (from_ns, to_ns) in stalls.iter().take(STALLS) {
         table.push(&[&units::moment(*from_ns), &units::duration(to_ns - from_ns)]);
     }
-    table.render()
+    table.to_html()
 }
 
-fn files(data: &Data<'_>) -> Markup {
+fn files(data: &Data<'_>) -> Html {
     let mut files = vec![
         ("plan.json".to_string(), "the plan"),
         ("history.jsonl".to_string(), "every event, one a line"),
@@ -144,7 +144,7 @@ fn files(data: &Data<'_>) -> Markup {
 }
 
 /// Returns the section about the data that the page leaves out. `sentences` describe this data.
-pub fn left_out(sentences: &[String]) -> Markup {
+pub fn left_out(sentences: &[String]) -> Html {
     html! {
         section id="left-out" aria-labelledby="left-out-title" {
             h2 id="left-out-title" { "What was left out" }

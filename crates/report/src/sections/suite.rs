@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use checker::Outcome;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::data::Data;
 use crate::html::Table;
@@ -15,7 +15,7 @@ use records::run::calls;
 const ROWS: usize = 1000;
 
 /// Returns the section about assertions. `None` if no program wrote a record.
-pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
+pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     let Assertions {
         mut assertions,
         malformed,
@@ -69,7 +69,7 @@ pub fn assertions(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup>
 }
 
 /// Returns the section about commands. `None` if the run has none.
-pub fn commands(data: &Data<'_>) -> Option<Markup> {
+pub fn commands(data: &Data<'_>) -> Option<Html> {
     data.run.plan.stimulus.commands.as_ref()?;
     let (history, mut counts) = (&data.run.history, BTreeMap::<_, [u64; 3]>::new());
     for operation in history.operations() {
@@ -94,5 +94,5 @@ pub fn commands(data: &Data<'_>) -> Option<Markup> {
     for ((_, name), counts) in counts {
         table.push_series(html! { code { (name) } }, counts.map(sections::count));
     }
-    Some(table.render())
+    Some(table.to_html())
 }

@@ -1,13 +1,13 @@
 //! Tiles with the main figures of a run.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::data::Data;
 use crate::units;
 use verdict::metrics::operations::Latencies;
 
 /// Returns the tiles that apply to the run. Each has a title, a figure and a short explanation.
-pub fn tiles(data: &Data<'_>) -> Markup {
+pub fn tiles(data: &Data<'_>) -> Html {
     let counts = data.counts;
     let latency =
         |of: fn(Latencies) -> u64| (data.latencies.map(of)).map_or("–".into(), units::duration);

@@ -2,7 +2,7 @@
 //! the command that repeats the run.
 
 use checker::Valid;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::account::html;
 use crate::data::Data;
@@ -41,14 +41,14 @@ pub fn headline(data: &Data<'_>) -> &'static str {
 }
 
 /// Returns the section.
-pub fn verdict(data: &Data<'_>) -> Markup {
+pub fn verdict(data: &Data<'_>) -> Html {
     match &data.account {
         Some(account) => of_failure(data, account),
         None => without_failure(data),
     }
 }
 
-fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
+fn of_failure(data: &Data<'_>, account: &Account) -> Html {
     let plan = &data.run.plan;
     let command = to_repeat(plan);
     let failure = data
@@ -96,7 +96,7 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Markup {
     }
 }
 
-fn without_failure(data: &Data<'_>) -> Markup {
+fn without_failure(data: &Data<'_>) -> Html {
     html! {
         div.verdict {
             p.run { (facts(data).join(" · ")) }
@@ -119,7 +119,7 @@ fn without_failure(data: &Data<'_>) -> Markup {
 }
 
 /// Returns what limits the verdict.
-fn remarks(data: &Data<'_>) -> Markup {
+fn remarks(data: &Data<'_>) -> Html {
     let run = data.run;
     let passed = run
         .verdicts
@@ -143,7 +143,7 @@ fn remarks(data: &Data<'_>) -> Markup {
     }
 }
 
-fn not_tested(data: &Data<'_>) -> Markup {
+fn not_tested(data: &Data<'_>) -> Html {
     let gaps = &data.run.not_tested;
 
     html! {

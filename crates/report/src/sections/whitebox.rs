@@ -2,14 +2,14 @@
 //! that did or did not occur.
 
 use checker::whitebox::Sometimes;
-use maud::{Markup, Render, html};
+use maud::{Html, ToHtml, html};
 
 use crate::data::Data;
 use crate::html::Table;
 use crate::{sections, units};
 
 /// Returns the section about invariants. `None` if the nodes left no evidence.
-pub fn whitebox(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
+pub fn whitebox(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
     let Some(judgement) = data.run.judgement.as_ref() else {
         left_out.push("The nodes left no evidence, so their invariants were not checked.".into());
         return None;
@@ -34,11 +34,11 @@ pub fn whitebox(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Markup> {
             ],
         );
     }
-    Some(invariants.render())
+    Some(invariants.to_html())
 }
 
 /// Returns the section about rare situations: how often each occurred, and which never occurred.
-pub fn sometimes(data: &Data<'_>) -> Option<Markup> {
+pub fn sometimes(data: &Data<'_>) -> Option<Html> {
     let situations = situations(data);
     let mut seen: Vec<_> = situations.iter().filter(|(_, count)| *count > 0).collect();
     seen.sort_by_key(|(_, count)| std::cmp::Reverse(*count));

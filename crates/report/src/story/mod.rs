@@ -14,7 +14,7 @@ mod tests;
 mod text;
 mod wording;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::account::words;
 use crate::crash_state::{self, FailedCopy};
@@ -32,7 +32,7 @@ const TIGHT: i32 = 360;
 const IN_FILE: i32 = 880;
 
 /// Returns all that follows the headline. `proven` has a result of experiments, with its label.
-pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, Markup)>) -> Markup {
+pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, Html)>) -> Html {
     if let Some(copy) = FailedCopy::of(&account.detection) {
         return crash_state::html::opening(copy, proven);
     }
@@ -63,7 +63,7 @@ pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, M
 }
 
 /// Returns what shows the failure best: the last calls before a simulated crash, or else the picture.
-pub(super) fn illustration(account: &Account) -> Markup {
+pub(super) fn illustration(account: &Account) -> Html {
     match &account.detection.crash_state {
         Some(state) if !state.calls().is_empty() => crash_state::html::calls(state),
         _ => figure(account),
@@ -71,7 +71,7 @@ pub(super) fn illustration(account: &Account) -> Markup {
 }
 
 /// Returns the picture for a page. Its text cannot flow, so the style sheet chooses one of two layouts.
-pub(super) fn figure(account: &Account) -> Markup {
+pub(super) fn figure(account: &Account) -> Html {
     let description = sentence(account);
 
     html! {
@@ -95,7 +95,7 @@ pub fn picture(account: &Account) -> String {
 }
 
 /// Returns a text with a button that copies it.
-pub(super) fn to_copy(content: &str) -> Markup {
+pub(super) fn to_copy(content: &str) -> Html {
     html! {
         div.repeat {
             div {

@@ -3,7 +3,7 @@
 use std::f64::consts::TAU;
 
 use checker::isolation::drawing::DrawnStep;
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::palette::Colour;
 use crate::story::text::{self, Font, LINE};
@@ -20,7 +20,7 @@ fn on_circle(turns: f64, radius: i32) -> Point {
     [sine, -cosine].map(|part| (part * f64::from(radius)).round() as i32)
 }
 
-fn dot([x, y]: Point, radius: i32, name: &str, colour: &str) -> Markup {
+fn dot([x, y]: Point, radius: i32, name: &str, colour: &str) -> Html {
     html! {
         circle cx=(x) cy=(y) r=(radius) fill=(colour) {}
         @if Font::Small.width(name) < 2 * radius {
@@ -29,14 +29,14 @@ fn dot([x, y]: Point, radius: i32, name: &str, colour: &str) -> Markup {
     }
 }
 
-fn arrowhead([x, y]: Point, degrees: f64) -> Markup {
+fn arrowhead([x, y]: Point, degrees: f64) -> Html {
     html! {
         path d="M5 0L-4 4V-4Z" fill="var(--ink)" transform={ "translate(" (x) " " (y) ") rotate(" (degrees as i32) ")" } {}
     }
 }
 
 /// Draws the nodes with their links. One that works in one direction only has an arrow.
-pub(super) fn partition(cut: &Cut, nodes: &[String], [left, top]: Point) -> Markup {
+pub(super) fn partition(cut: &Cut, nodes: &[String], [left, top]: Point) -> Html {
     let place = |node: usize| on_circle(node as f64 / nodes.len() as f64, DIAGRAM / 2 - 10);
     let works = |from: usize, to: usize| !cut.links.contains(&[from, to]);
 
@@ -66,7 +66,7 @@ pub(super) fn partition(cut: &Cut, nodes: &[String], [left, top]: Point) -> Mark
 }
 
 /// Draws a cycle with the reason for each arrow, from `top` on. Returns it with its height.
-pub(super) fn cycle(steps: &[DrawnStep], top: i32, width: i32) -> (Markup, i32) {
+pub(super) fn cycle(steps: &[DrawnStep], top: i32, width: i32) -> (Html, i32) {
     if steps.is_empty() {
         return (html! {}, 0);
     }

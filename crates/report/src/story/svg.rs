@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::palette::Colour;
 use crate::story::axis::Axis;
@@ -28,12 +28,12 @@ const MUTED: &str = "var(--muted)";
 struct Canvas<'a> {
     account: &'a Account,
     axis: Axis,
-    parts: Vec<Markup>,
+    parts: Vec<Html>,
     y: i32,
 }
 
 /// Returns the content of a picture with this width, and its height.
-pub(super) fn draw(account: &Account, width: i32) -> (Markup, i32) {
+pub(super) fn draw(account: &Account, width: i32) -> (Html, i32) {
     let lanes = Lanes::of(account);
     let period = account.period_ns();
     let ticks_ns = moments_ns(&lanes, &period);
@@ -153,7 +153,7 @@ impl Canvas<'_> {
         stretches
     }
 
-    fn mark(&self, placed: &Placed<'_>, top: i32) -> Markup {
+    fn mark(&self, placed: &Placed<'_>, top: i32) -> Html {
         let Placed {
             mark,
             bar,
@@ -182,7 +182,7 @@ impl Canvas<'_> {
     }
 
     /// Writes the times that have room, and returns their lines, which belong behind the lanes.
-    fn ticks(&mut self, moments_ns: &[u64]) -> Markup {
+    fn ticks(&mut self, moments_ns: &[u64]) -> Html {
         let mut taken: Vec<(i32, Range<i32>)> = Vec::new();
         // Two moments of one millisecond can be far apart, because the axis is not to scale.
         let mut written = BTreeSet::new();
@@ -259,7 +259,7 @@ impl Canvas<'_> {
     }
 }
 
-fn stretch(state: State, extent: Range<i32>, top: i32) -> Markup {
+fn stretch(state: State, extent: Range<i32>, top: i32) -> Html {
     let (colour, name) = look_of_state(state);
     let width = extent.end - extent.start;
     let with_term = match state {

@@ -164,7 +164,7 @@ fn no_label_leaves_the_picture_or_covers_another() {
         for width in [TIGHT, IN_FILE, ROOMY] {
             let (content, height) = svg::draw(&account, width);
             let labels: Vec<[i32; 3]> = label
-                .captures_iter(&content.0)
+                .captures_iter(&content.into_string())
                 .map(|found| [1, 2, 3].map(|group| found[group].parse().unwrap()))
                 .collect();
             assert!(labels.len() > 10, "seed {seed}");

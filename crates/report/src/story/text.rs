@@ -1,6 +1,6 @@
 //! Measures, wraps and draws text. SVG does none of the first two.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 /// Height of a line in pixels.
 pub(super) const LINE: i32 = 18;
@@ -59,7 +59,7 @@ impl Font {
     }
 
     /// Draws a line with its upper left corner at a point. It gets its measured width, whatever fonts the reader has.
-    pub(super) fn draw(self, line: &str, x: i32, y: i32, colour: &str) -> Markup {
+    pub(super) fn draw(self, line: &str, x: i32, y: i32, colour: &str) -> Html {
         html! {
             text x=(x) y=(y + 7 + self.size() / 2) fill=(colour) font-size=(self.size()) font-weight=[(self == Font::Bold).then_some(700)]
                 textLength=(self.width(line)) lengthAdjust="spacingAndGlyphs" { (line) }
@@ -67,7 +67,7 @@ impl Font {
     }
 
     /// Draws lines below each other.
-    pub(super) fn draw_all(self, lines: &[String], x: i32, y: i32, colour: &str) -> Markup {
+    pub(super) fn draw_all(self, lines: &[String], x: i32, y: i32, colour: &str) -> Html {
         html! {
             @for (row, line) in (0..).zip(lines) { (self.draw(line, x, y + row * LINE, colour)) }
         }

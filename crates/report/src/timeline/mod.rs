@@ -14,11 +14,12 @@ mod events;
 #[cfg(test)]
 mod tests;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde_json::json;
 
 use crate::data::Data;
 use crate::embed::columns;
+use crate::html::byte_length;
 use crate::palette::Colour;
 use crate::units;
 use console::secrets;
@@ -42,7 +43,7 @@ const IN_DIGEST: usize = 400;
 const END: u64 = 4_000;
 
 /// Returns the section, in at most `room` bytes if the events leave any for the logs.
-pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Markup {
+pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Html {
     let events = events::all(data);
     let focus = data.first().and_then(|first| Focus::on(data.run, first));
     let wanted = wanted(data, focus.as_ref(), &events);
@@ -57,7 +58,7 @@ pub fn section(data: &Data<'_>, room: usize, left_out: &mut Vec<String>) -> Mark
         let lines: usize = logs.iter().map(|(_, one)| one.times_ns.len()).sum();
         if lines <= LINES || budget == 0 {
             let section = html! { (markup(data, focus.as_ref(), &events, &logs)) (ends) };
-            if section.0.len() <= room || budget == 0 {
+            if byte_length(&section) <= room || budget == 0 {
                 left_out.extend(missing);
                 return section;
             }
@@ -128,7 +129,7 @@ fn read<'a>(
 }
 
 /// Returns the last lines of logs that have no stamps, and so no place on the timeline.
-fn ends(logs: &[&Log], left_out: &mut Vec<String>) -> Markup {
+fn ends(logs: &[&Log], left_out: &mut Vec<String>) -> Html {
     if !logs.is_empty() {
         let names: Vec<String> = logs.iter().map(|log| log.name()).collect();
         left_out.push(format!(
@@ -152,7 +153,7 @@ fn markup(
     focus: Option<&Focus>,
     events: &[Event],
     logs: &[(&Log, Excerpt)],
-) -> Markup {
+) -> Html {
     let began = logs.iter().find_map(|(log, _)| log.stamps().next()?.utc);
     let began = began.map_or(String::new(), |utc| format!(" Second 0 is {utc}."));
     let rows = focus.map_or(Vec::new(), |focus| digest::rows(data, focus, events, logs));
@@ -173,7 +174,7 @@ fn markup(
     }
 }
 
-fn row(data: &Data<'_>, row: &Row<'_>) -> Markup {
+fn row(data: &Data<'_>, row: &Row<'_>) -> Html {
     let (class, owner, source, words) = match row {
         Row::Event(event) => {
             let only = event.nodes.first().filter(|_| event.nodes.len() == 1);

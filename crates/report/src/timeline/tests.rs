@@ -83,7 +83,12 @@ fn slow_gigabytes_of_logs_fit_and_the_page_says_what_is_missing() {
     assert!(page.len() < 8_000_000, "{} bytes", page.len());
     contains(&page, &["the last straw", "of the 3.2 GB of nodes/n1.log"]);
     let data = super::Data::new(&run);
-    assert!(super::section(&data, 200_000, &mut Vec::new()).0.len() <= 200_000);
+    assert!(
+        super::section(&data, 200_000, &mut Vec::new())
+            .into_string()
+            .len()
+            <= 200_000
+    );
 }
 
 #[test]

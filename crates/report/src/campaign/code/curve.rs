@@ -1,12 +1,12 @@
 //! The curve that shows whether more time still reaches more functions.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use crate::units::{count, counted, round};
 use verdict::findings::coverage::Listing;
 
 /// The labels are HTML, so the plot can stretch to any width without distorting them.
-pub(super) fn figure(listing: &Listing<'_>) -> Markup {
+pub(super) fn figure(listing: &Listing<'_>) -> Html {
     let Some(&(last_gain_s, reached)) = listing.curve.last() else {
         return html! {};
     };

@@ -1,6 +1,6 @@
 //! The section of the page: for each program, a bar for each part. The script adds the functions and the search.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use sandbox_types::coverage::Rule;
 
 use crate::campaign::CampaignPage;
@@ -16,7 +16,7 @@ const MOST_PARTS: usize = 1500;
 /// Most new functions that are named above the bars.
 const MOST_NEW: usize = 8;
 
-pub(in crate::campaign) fn section(page: &CampaignPage<'_>) -> Markup {
+pub(in crate::campaign) fn section(page: &CampaignPage<'_>) -> Html {
     let night = page.summary.night;
     let listings = night.coverage.listings();
 
@@ -51,7 +51,7 @@ pub(in crate::campaign) fn section(page: &CampaignPage<'_>) -> Markup {
     }
 }
 
-fn totals(listing: &Listing<'_>) -> Markup {
+fn totals(listing: &Listing<'_>) -> Html {
     let build = listing.build;
 
     html! {
@@ -79,7 +79,7 @@ fn totals(listing: &Listing<'_>) -> Markup {
     }
 }
 
-fn new_functions(listing: &Listing<'_>) -> Markup {
+fn new_functions(listing: &Listing<'_>) -> Html {
     let Some(new) = listing.new.filter(|new| new.total() > 0) else {
         return html! {};
     };
@@ -100,7 +100,7 @@ fn new_functions(listing: &Listing<'_>) -> Markup {
     }
 }
 
-fn parts(listing: &Listing<'_>) -> Markup {
+fn parts(listing: &Listing<'_>) -> Html {
     let (named, others) = listing.parts.split_at(listing.parts.len().min(MOST_PARTS));
     let widest = named
         .iter()
@@ -136,7 +136,7 @@ fn parts(listing: &Listing<'_>) -> Markup {
     }
 }
 
-fn row(name: &str, tally: Tally, widest: u64, position: usize) -> Markup {
+fn row(name: &str, tally: Tally, widest: u64, position: usize) -> Html {
     let shares = [
         ("unreached", tally.unreached),
         ("unknown", tally.unknown),
