@@ -288,13 +288,27 @@ impl CrashState {
         self.recorded.as_ref()?.cause.as_ref()
     }
 
+    /// Returns the cause as sentences that can follow `The cause: `. `None` if nobody has searched for the cause.
+    pub fn cause_sentences(&self) -> Option<String> {
+        let cause = self.cause()?;
+        let first_crash = self.recorded.as_ref()?.first_crash.as_ref();
+
+        // The search varies only the last crash, so it cannot show that the failure needs no power loss at all.
+        match (cause, first_crash.and_then(|first| first.discarded())) {
+            (CrashCause::Kill | CrashCause::KillOrMap { .. }, Some(discarded)) => Some(format!(
+                "the state fails although every write call survives the second crash. But the failure may need the first crash, in which {discarded}."
+            )),
+            _ => Some(cause.to_string()),
+        }
+    }
+
     /// Says in whole sentences why it fails. Without a proved cause, it says only what the crash has discarded.
     pub fn cause_in_words(&self) -> Option<String> {
         let discarded = self
             .discarded()
             .map(|clause| format!("In this state, {clause}."));
-        match (self.cause(), discarded) {
-            (Some(cause @ CrashCause::NotFound), Some(discarded)) => {
+        match (self.cause_sentences(), discarded) {
+            (Some(cause), Some(discarded)) if self.cause() == Some(&CrashCause::NotFound) => {
                 Some(format!("The cause: {cause} {discarded}"))
             }
             (Some(cause), _) => Some(format!("The cause: {cause}")),

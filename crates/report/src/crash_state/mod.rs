@@ -167,10 +167,9 @@ pub(crate) fn has_cause(state: &CrashState) -> bool {
 
 /// Returns sentences that can follow `The cause: `. Without a proof they say so, and name what the crash has discarded.
 pub(crate) fn cause(state: &CrashState) -> String {
-    let mut words = match state.cause() {
-        Some(cause) => cause.to_string(),
-        None => "Ordeal has not searched for it.".into(),
-    };
+    let mut words = state
+        .cause_sentences()
+        .unwrap_or_else(|| "Ordeal has not searched for it.".into());
     if let Some(discarded) = state.discarded().filter(|_| !has_cause(state)) {
         words += &format!(" In this state, {discarded}.");
     }

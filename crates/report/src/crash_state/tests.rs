@@ -183,11 +183,12 @@ fn each_failure_has_its_own_cause_and_a_second_crash_follows_the_first() {
     let parts = [
         "fter two simulated crashes, a copy lacks acknowledged writes",
         "; then a restart on those files, and a kill right after the reply",
-        " kill is enough.",
+        "the failure may need the first crash, in which n1 lost",
         "fsync of the data directory is missing",
     ];
     let printed = printed(&run);
     assert!(parts.iter().all(|part| printed.contains(part)), "{printed}");
+    assert!(!printed.contains("kill is enough"), "{printed}");
     contains(&page(&run), &parts);
 }
 
