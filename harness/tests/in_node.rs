@@ -1,4 +1,4 @@
-//! Tests of `client.in_node`, with the SQLite of Python.
+//! Tests of `client.in_node`, with libraries in Python.
 
 use std::fs::File;
 use std::process::Command;
@@ -108,4 +108,68 @@ fn live_the_build_has_the_packages_of_a_script_that_leaves_its_directory() {
 
     let build = std::fs::read_to_string(files.path().join("results/latest/build.json")).unwrap();
     assert!(build.contains("library.py imports engine"), "{build}");
+}
+
+/// A library with one log, which its compaction rewrites from memory. Its recovery cuts off a torn record only with the
+/// argument `truncate`.
+const COMPACTING_LOG: &str = r#"
+import json, os, sys, zlib
+sys.stdin.readline()
+print(json.dumps({"protocol": 1, "verbs": ["add", "list"], "maintenance": ["compact"]}), flush=True)
+os.chdir(sys.argv[1])
+directory = os.open(".", os.O_RDONLY)
+
+def record(item):
+    body = json.dumps(item).encode() + b"\n"
+    return b"%08x" % zlib.crc32(body) + body
+
+log = os.open("log", os.O_CREAT | os.O_WRONLY | os.O_APPEND)
+items, intact = [], 0
+for line in open("log", "rb"):
+    if line[:8] != b"%08x" % zlib.crc32(line[8:]):
+        break
+    items.append(json.loads(line[8:]))
+    intact += len(line)
+if sys.argv[2] == "truncate":
+    os.ftruncate(log, intact)
+os.fsync(log)
+os.fsync(directory)
+
+for line in sys.stdin:
+    request = json.loads(line)
+    answer = {"id": request["id"], "type": "ok"}
+    if request["f"] == "add":
+        items.append([request["key"], request["value"]])
+        os.write(log, record(items[-1]))
+        os.fdatasync(log)
+    elif request["f"] == "maintain":
+        os.close(log)
+        log = os.open("next", os.O_CREAT | os.O_WRONLY | os.O_APPEND | os.O_TRUNC)
+        os.write(log, b"".join(map(record, items)))
+        os.fsync(log)
+        os.rename("next", "log")
+        os.fsync(directory)
+    else:
+        answer["value"] = [value for key, value in items if key == request["key"]]
+    print(json.dumps(answer), flush=True)
+"#;
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_compaction_does_not_hide_writes_behind_a_torn_record() {
+    let test = |torn_record: &str| {
+        let system = format!(
+            "format = 1\nnode.command = ['python3', 'log.py', '{{data}}', '{torn_record}']\nclient.in_node = true"
+        );
+        run(
+            &[("db.toml", &system), ("log.py", COMPACTING_LOG)],
+            "--system db.toml --workload set --nemesis none --crash-states --time 8 --rate 80 --operation-timeout 10s --stop-on-violation --seed 1 --quiet",
+        )
+    };
+
+    let (code, said) = test("keep");
+    assert!(code == 1 && said.contains("is not atomic"), "{said}");
+
+    let (code, said) = test("truncate");
+    assert!(code == 0 && said.contains("ran compact"), "{said}");
 }

@@ -7,7 +7,7 @@
 //! | reads | The keys that were written last, as many others, and as many old keys: of each sort 40, or 400 if writes follow, and 1,000 for a backup. The keys of each of the last eight transactions are also read together. |
 //! | checks | The user's checks of integrity and `eventually_` commands run. In a run with clients, copies skip the checks while copies with checks have had over 35 % of the time. A copy with writes skips the checks only if copies with writes have also used up their own share of the time. |
 //! | writes | A backup and some crash states get at least six. Every third write overwrites a key. |
-//! | tasks | After the writes, a crash state runs each maintenance task that has no target and no undo. |
+//! | tasks | After the writes, a crash state runs each maintenance task that has no target and no undo. After a short load, a restart comes before the tasks. |
 //! | restart | After the tasks, all nodes are killed and started, and the reads are repeated. This is left out if the system has repairs, or promises nothing after a kill. |
 
 pub(super) mod backups;
@@ -92,6 +92,11 @@ impl Load {
             },
             within: Duration::MAX,
         }
+    }
+
+    /// Returns false for a load that should make the store repeat a rare step, such as a checkpoint.
+    fn is_short(self) -> bool {
+        self.writes == Load::SHORT.writes
     }
 }
 

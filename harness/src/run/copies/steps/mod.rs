@@ -201,6 +201,11 @@ impl Steps<'_> {
         if !self.may_restart() {
             return Ok(());
         }
+        // A compaction rewrites the files from memory, and so would rescue writes that lie behind a torn record. Long loads
+        // skip this restart, so that the tasks also meet a store that has recovered only once.
+        if load.is_short() && self.has_tasks() {
+            self.restart().await?;
+        }
         self.run_tasks(&mut so_far.tasks).await?;
         self.restart().await?;
         if !plan.keeps_writes_through_crash() {

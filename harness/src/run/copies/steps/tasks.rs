@@ -9,18 +9,15 @@ use cluster::deployment::backups::BACKUP;
 use records::node::NodeId;
 
 impl Steps<'_> {
+    /// Returns true if the copy has a task to run.
+    pub(super) fn has_tasks(&self) -> bool {
+        self.tasks().next().is_some()
+    }
+
     /// Runs each task once, and adds the names of those that have succeeded to `done`.
     pub(super) async fn run_tasks(&self, done: &mut Vec<String>) -> Step {
         let cluster = self.testbed.cluster;
-        let is_of_crash = matches!(cluster.addresses().origin(), Some(Origin::DataDirectories));
-        let Some(operator) = cluster.protocols().operator.filter(|_| is_of_crash) else {
-            return Ok(());
-        };
-
-        for (name, action) in operator.actions() {
-            let Some(node) = self.node_for(name, action) else {
-                continue;
-            };
+        for (name, node) in self.tasks() {
             let mut scope = cluster.actions().scope(node, node).await;
 
             // A task may refuse, as it may in any run. The reads after the restart show what it has done to the data.
@@ -33,6 +30,16 @@ impl Steps<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Returns the name of each task, and the node on which the task should run now. A restored backup has no tasks.
+    fn tasks(&self) -> impl Iterator<Item = (&String, NodeId)> {
+        let cluster = self.testbed.cluster;
+        let is_of_crash = matches!(cluster.addresses().origin(), Some(Origin::DataDirectories));
+        let operator = cluster.protocols().operator.filter(|_| is_of_crash);
+
+        let actions = operator.into_iter().flat_map(|operator| operator.actions());
+        actions.filter_map(|(name, action)| Some((name, self.node_for(name, action)?)))
     }
 
     /// Returns `None` for an action that is no routine work on one node, or after which the database promises less.

@@ -440,7 +440,7 @@ impl<'a> Examination<'a> {
             let tasks = trial.result.run.iter().flat_map(|run| &run.tasks);
             self.coverage.tasks.extend(tasks.cloned());
         }
-        if load.is_some_and(|load| load.writes > Load::SHORT.writes) {
+        if load.is_some_and(|load| !load.is_short()) {
             self.spent.long_loads += began.elapsed();
         }
 
