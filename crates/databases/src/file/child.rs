@@ -114,7 +114,7 @@ impl Start {
             Ok(hello) => messages::hello(&hello),
             Err(Silence::Broken(problem)) => Err(problem),
             Err(_) => Err(format!(
-                "the client program did not greet within {} s",
+                "the client program did not print its first line within {} s",
                 GREETING.as_secs()
             )),
         };

@@ -33,7 +33,7 @@ pub struct RunArgs {
     /// describes your database). Append :VARIANT to choose one of the file's variants.
     #[arg(long, default_value = "node", help_heading = TESTED)]
     pub system: String,
-    /// Number of nodes, 1 to 9.
+    /// Number of nodes, 1 to 9. A system file can change the default.
     #[arg(long, default_value = "5", allow_negative_numbers = true, value_parser = whole::<u16>(1, 9), help_heading = TESTED)]
     pub nodes: u16,
     /// The database's binary or image [default: the program that the system file names; for node, a build from this
