@@ -68,3 +68,9 @@ fn the_crash_states_of_59182ab4_work() {
 fn the_crash_tests_and_the_campaign_of_dca8f9a1_work() {
     check("dca8f9a1");
 }
+
+#[test]
+#[ignore = "needs jq, the sandbox and FUSE"]
+fn the_sequences_and_the_crash_test_of_99e1136f_work() {
+    check("99e1136f");
+}
