@@ -1,5 +1,7 @@
 //! Tests of the fault `sequence` on the built-in store.
 
+use serde_json::Value;
+
 use crate::runner::{NODE, directory_with, read, run};
 
 const SMALL: &str = "--nodes 3 --time 1 --seed 1 --quiet";
@@ -78,6 +80,37 @@ fn live_a_given_action_that_succeeds_without_an_effect_leaves_the_run_unknown() 
         &format!("{SMALL} --schedule steps.toml --system system.toml"),
     )
     .expect(2, &["transfer-leader failed at a node with a majority"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_sequence_that_ends_before_its_last_step_leaves_the_run_unknown() {
+    let steps = schedule("cut B; write at A; heal; wait 30s; pause B") + "\nfor = '3s'";
+    let directory = directory_with(&[("steps.toml", &steps)]);
+
+    run(directory.path(), &format!("{SMALL} --schedule steps.toml")).expect(
+        2,
+        &[
+            "its time ended after 3 of 5 steps",
+            "1 with a measured effect",
+        ],
+    );
+
+    let observations = read(directory.path(), "observations.jsonl");
+    let records = observations
+        .lines()
+        .map(|line| serde_json::from_str::<Value>(line).unwrap());
+    let ended = Vec::from_iter(
+        records.filter(|record| record["kind"] == "step" && record["until_ns"].is_u64()),
+    );
+    let cut = ended
+        .iter()
+        .find(|step| step["acts_as"] == "partition")
+        .unwrap();
+    let wait = ended.iter().find(|step| step["position"] == 4).unwrap();
+
+    assert_eq!(ended.len(), 4, "{ended:?}");
+    assert!(cut["effect"].is_string() && cut["until_ns"].as_u64() < wait["time_ns"].as_u64());
 }
 
 #[test]

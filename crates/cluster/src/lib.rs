@@ -167,7 +167,9 @@ struct Member {
     /// Lookout for a program that the node must run, until it was seen.
     expected: Option<Arc<sandbox::process::Lookout>>,
     tally: Tally,
-    /// Time of its last start, until it has answered.
+    /// Time of its last start.
+    started: Option<Instant>,
+    /// The same, until it has answered.
     starting: Option<Instant>,
     down_since: Option<Instant>,
     stopped_since: Option<Instant>,

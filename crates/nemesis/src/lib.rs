@@ -14,6 +14,7 @@ pub mod needs;
 pub mod operator;
 mod pacing;
 pub mod portable;
+mod quiet_periods;
 pub mod schedule;
 pub mod sequences;
 mod standstills;
@@ -39,6 +40,7 @@ use crate::faults::{Active, Settings, Trace, View};
 use crate::lane::Lane;
 use crate::moments::Came;
 use crate::pacing::Pacing;
+use crate::quiet_periods::{QuietPeriods, Wait};
 use cluster::Cluster;
 use cluster::deployment::Reports;
 use cluster::deployment::actions::Actions;
@@ -81,11 +83,15 @@ pub struct Nemesis {
     drawn_values: Vec<String>,
     /// Time at which faults begin, in nanoseconds since the run began.
     began_ns: u64,
+    /// Time after which no drawn fault begins.
+    faults_end: Instant,
     lines: Lines,
     notes: mpsc::UnboundedSender<Note>,
     next_id: AtomicU64,
     budget: Budget,
     pacing: Pacing,
+    /// `None` unless a promise allows anomalies at a failover.
+    quiet_periods: Option<std::sync::Mutex<QuietPeriods>>,
     /// Each active fault reads this. A repair that needs a cluster without faults writes it.
     gate: tokio::sync::RwLock<()>,
     /// Held by a replayed task, so that the next one waits for it even if it takes longer than it once did.
@@ -117,12 +123,14 @@ impl Nemesis {
             most_down: plan.stimulus.most_down,
             drawn_values: plan.stimulus.drawn(),
             began_ns: cluster.now_ns(),
+            faults_end: Instant::now() + plan.stimulus.time,
             cluster,
             lines,
             notes,
             next_id: AtomicU64::new(0),
             budget: Budget::new(plan.stimulus.most_down, &plan.layout()),
             pacing: Pacing::new(plan),
+            quiet_periods: QuietPeriods::of(plan, Instant::now()).map(std::sync::Mutex::new),
             gate: tokio::sync::RwLock::new(()),
             task_turn: tokio::sync::Mutex::new(()),
             healed: AtomicU64::new(0),
@@ -279,6 +287,9 @@ impl Nemesis {
         let active = lock(&self.active);
         let from = active.is_empty().then(|| Instant::now() + recovery);
         self.cluster.serving().set_undisturbed_from(from);
+        if let Some(periods) = &self.quiet_periods {
+            lock(periods).note(Instant::now(), !active.is_empty());
+        }
     }
 
     /// Waits until a scheduled fault is due, then injects it.
@@ -419,6 +430,11 @@ impl Nemesis {
         stop: &mut watch::Receiver<bool>,
     ) -> bool {
         let cluster = &self.cluster;
+        let came = match self.wait_for_round(settings, lasts, until, stop).await {
+            Wait::None => came,
+            Wait::Ended => Came::default(),
+            Wait::OutOfTime => return false,
+        };
         let Some((_turn, mut permission)) = self.turn(settings.name(), until, stop).await else {
             if self.is_scheduled && !*stop.borrow() {
                 self.leave_out(

@@ -86,6 +86,12 @@ pub fn way_on(fault: &Fault, database: &Capabilities) -> Option<Way> {
     ways(fault).into_iter().find(|way| way.suits(database))
 }
 
+/// Returns true if the fault can act on some cluster of the database.
+pub fn can_act_on(fault: &Fault, database: &Capabilities) -> bool {
+    let most_nodes = database.layout(database.max_nodes).total();
+    way_on(fault, database).is_some() && fault.unsupported_reason(most_nodes).is_none()
+}
+
 /// Says in a few words what a fault needs, for lists.
 pub fn in_words(fault: &Fault) -> String {
     let or_packets = ways(fault).iter().any(Way::is_by_packets);

@@ -15,7 +15,6 @@ use verdict::metrics::fault_windows::Window;
 use verdict::metrics::leaders::{Leaders, Role};
 use verdict::metrics::operations::{Counts, Latencies, Samples};
 use verdict::metrics::outages::Outages;
-use verdict::metrics::pauses::Pauses;
 use verdict::metrics::rollbacks::Rollbacks;
 
 /// Run, and the figures computed from it.
@@ -74,7 +73,7 @@ impl<'a> Data<'a> {
             run,
             counts: samples.iter().collect(),
             latencies: Latencies::of(samples.iter()),
-            outages: Outages::new(&samples).without(&Pauses::of(&run.observations)),
+            outages: Outages::of_run(&samples, &run.observations),
             windows: Window::all(&run.injections, end_ns),
             leaders_in_time: Leaders::new(&run.observations, &run.node_events, samples.end_ns)
                 .among(&run.plan.layout().led()),

@@ -36,6 +36,13 @@ fn introduction(played: &PlayedSequence) -> String {
     }
 }
 
+/// Returns a sentence for each step that began before the failure was certain.
+fn sentences(played: &PlayedSequence) -> Vec<String> {
+    let mut sentences = played.steps.sentences(played.has_leader);
+    sentences.truncate(sentences.len().saturating_sub(played.later_steps));
+    sentences
+}
+
 /// Says which node each letter stood for, and what happens after the last step.
 fn remarks(played: &PlayedSequence) -> String {
     let mut nodes = Vec::new();
@@ -45,10 +52,18 @@ fn remarks(played: &PlayedSequence) -> String {
         nodes.push(format!("{letter} was {node}{role}"));
     }
 
-    let ending =
-        "Clients read at every node after each step, and all faults ended after the last step.";
+    let ending = match played.later_steps {
+        0 => {
+            "Clients read at every node after each step, and all faults ended after the last step."
+                .into()
+        }
+        later => format!(
+            "Clients read at every node after each step. The sequence has {} that had not begun at the failure.",
+            counted(later, "more step")
+        ),
+    };
     if nodes.is_empty() {
-        return ending.into();
+        return ending;
     }
     format!("{}. {ending}", nodes.join(", "))
 }
@@ -58,7 +73,7 @@ pub(crate) fn lines(account: &Account) -> Vec<String> {
     let Some(played) = &account.sequence else {
         return Vec::new();
     };
-    let steps = numbered(played.steps.sentences(played.has_leader));
+    let steps = numbered(sentences(played));
 
     let mut lines = vec![introduction(played) + ":"];
     lines.extend(steps.iter().map(|step| format!("  {step}")));
@@ -71,7 +86,7 @@ pub(crate) fn html(account: &Account) -> Html {
     html! {
         @if let Some(played) = &account.sequence {
             p.prose { (introduction(played)) ":" }
-            ol.prose { @for sentence in played.steps.sentences(played.has_leader) { li { (sentence) } } }
+            ol.prose { @for sentence in sentences(played) { li { (sentence) } } }
             p.note { (remarks(played)) }
         }
     }
@@ -82,9 +97,8 @@ pub(crate) fn markdown(account: &Account) -> String {
     let Some(played) = &account.sequence else {
         return String::new();
     };
-    let sentences = played.steps.sentences(played.has_leader);
     let steps = numbered(Vec::from_iter(
-        sentences.iter().map(|sentence| cell(sentence)),
+        sentences(played).iter().map(|sentence| cell(sentence)),
     ));
 
     format!(
@@ -96,7 +110,7 @@ pub(crate) fn markdown(account: &Account) -> String {
     )
 }
 
-/// Says how many sequences of which kinds have had an effect in some runs. `None` if none has.
+/// Says how many sequences of which kinds some runs have played. `None` if they have played none.
 pub(crate) fn of_figures<'a>(faults: impl Iterator<Item = &'a FaultFigures>) -> Option<String> {
     let mut forms = BTreeMap::new();
     for (form, count) in faults.flat_map(|fault| &fault.sequences) {

@@ -18,7 +18,7 @@ use records::result::checks::CheckVerdict;
 use records::result::failure::Detection;
 use records::result::failure::Failure;
 use records::result::liveness::Liveness;
-use records::run::injection::LEFT_OUT;
+use records::run::injection::FaultCounts;
 use stdx::sparse_files::disk_use;
 use verdict::accounts::{self, losses};
 use verdict::checks::{catalogue, plain};
@@ -61,20 +61,14 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     for text in stacks::lines(&stacks::of_run(run)) {
         line(out, &format!("  {text}"))?;
     }
-    let acted = run
-        .injections
-        .iter()
-        .filter(|injection| injection.effect.is_some())
-        .count();
-    let injected = run
-        .injections
-        .iter()
-        .filter(|injection| injection.shape != LEFT_OUT)
-        .count();
+    let FaultCounts {
+        injected,
+        with_effect,
+    } = FaultCounts::of(&run.injections);
     if !run.plan.runs_one_program() {
         writeln!(
             out,
-            "  faults: {injected} injected, {acted} with a measured effect"
+            "  faults: {injected} injected, {with_effect} with a measured effect"
         )?;
     }
     if let Some(tested) = crate::program::tested_states(run) {

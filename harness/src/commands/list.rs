@@ -106,7 +106,7 @@ fn all_faults() {
 fn faults_of(system: &dyn Database) {
     let can = system.capabilities();
     let all = faults::FAULTS.iter();
-    fault_rows(all.filter(|fault| needs::way_on(fault, can).is_some()));
+    fault_rows(all.filter(|fault| needs::can_act_on(fault, can)));
 
     let actions = support::actions(system);
     if !actions.is_empty() {
@@ -146,8 +146,8 @@ fn one_fault(name: &str, systems: &[Arc<dyn Database>]) -> Result<(), Error> {
     print_line!("needs {}", fault.needs);
     for setting in fault.all_settings() {
         let default = match setting.default {
-            "" => "random".to_string(),
-            default => default.to_string(),
+            "" => setting.otherwise,
+            default => default,
         };
         print_line!(
             "  {:10} {}; {} [default: {default}]",

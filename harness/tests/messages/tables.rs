@@ -65,7 +65,7 @@ fn faults() {
             format!("[`{0}`](../faults.md#{0})", fault.name),
             needed,
             list::those(&systems, |system| {
-                needs::way_on(fault, system.capabilities()).is_some()
+                needs::can_act_on(fault, system.capabilities())
             }),
         ]
     });

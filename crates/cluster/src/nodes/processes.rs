@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::deployment::RestartPolicy;
 use crate::deployment::programs::Start;
 use crate::nodes::programs::Processes;
-use crate::{Member, ProcessControl, nanos};
+use crate::{Member, ProcessControl, SUPERVISOR, nanos};
 use log_search::Reach;
 use records::node::NodeId;
 use records::run::observation::Harm;
@@ -64,6 +64,10 @@ impl ProcessControl<'_> {
         if is_held_down || self.0.is_over.load(Relaxed) || self.0.diagnosis().is_crashed(node) {
             return Ok(());
         }
+        // A removed member could free a cluster after Ordeal has given up on it, and the verdict would then be out of date.
+        if member.may_end_by.contains(&SUPERVISOR) && self.0.serving.unrecovered().is_some() {
+            return Ok(());
+        }
         let was_running = member.is_running();
         let mut redrawn = Vec::new();
         if !was_running {
@@ -84,7 +88,8 @@ impl ProcessControl<'_> {
         }
         launched.inspect_err(|_| member.process = None)?;
         member.down_on_purpose = false;
-        member.starting = Some(Instant::now());
+        member.started = Some(Instant::now());
+        member.starting = member.started;
         if let Some(since) = member.down_since.take() {
             member.tally.down_ns += nanos(since.elapsed());
         }
@@ -179,6 +184,11 @@ impl ProcessControl<'_> {
     /// Returns true after the first start of a node.
     pub fn has_started(self, node: NodeId) -> bool {
         self.0.member(node).process.is_some()
+    }
+
+    /// Returns the time of a node's last start.
+    pub fn started(self, node: NodeId) -> Option<Instant> {
+        self.0.member(node).started
     }
 
     /// Returns true if a node has done its job and ended.

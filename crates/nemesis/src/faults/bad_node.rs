@@ -25,6 +25,9 @@ impl Drop for BadNode<'_> {
         let (cluster, id, node) = (self.cluster, self.fault.id, self.node);
         let has_given_up = !cluster.processes().is_running(node);
 
+        if !has_given_up {
+            self.fault.step_log(cluster).begin_kill(&[node]);
+        }
         // The next start reports a node that cannot be killed, or whose file stays damaged.
         let _ = cluster.processes().kill(id, node);
         cluster.disks().of(node).want(id, None);
@@ -76,6 +79,14 @@ impl<'a> BadNode<'a> {
 
         stage.fault.count(1);
         stage.fault.note(format!("{damaged} on {node}"));
+        // The node may copy the damage, so the step stays in force until the heal.
+        let steps = stage.step_log();
+        let step = steps.begin(
+            Some(facts::BIT_ROT.name),
+            &[node],
+            format!("a file of {node} was damaged"),
+        );
+        steps.note(step, Ok(damaged.to_string()));
 
         let mut bad = BadNode::new(stage, node);
         bad.damaged = Some((damaged, suspension));

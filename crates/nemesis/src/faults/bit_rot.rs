@@ -18,7 +18,8 @@ pub const BIT_ROT: Fault = Fault {
     settings: &[
         TARGETS,
         Setting::new("files", Kind::Files, "")
-            .about("the files to choose from; by default those in detects_damage_in, or else all"),
+            .about("the files to choose from")
+            .otherwise("those in detects_damage_in, or else all"),
         Setting::new("damage", Kind::Words(Damage::WORDS), "")
             .about("a flipped bit, a zeroed block or a cut-off end"),
         stage::FAILOVER,

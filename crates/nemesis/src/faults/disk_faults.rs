@@ -51,8 +51,9 @@ pub(super) const WEIGHTS: [(Shape, u32); 5] = [
     (Shape::All, 10),
 ];
 
-const FILES: Setting =
-    Setting::new("files", Kind::Files, "").about("which files it hits, all if empty");
+const FILES: Setting = Setting::new("files", Kind::Files, "")
+    .about("which files it hits")
+    .otherwise("all");
 
 word_enum! {
     /// The call that fails.

@@ -11,6 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::faults::step_log::{OpenSteps, StepLog};
 use crate::faults::{Settings, View};
 use cluster::Cluster;
 use cluster::deployment::BoxFuture;
@@ -113,9 +114,16 @@ pub struct Active {
     pub has_provoked: AtomicBool,
     /// Clauses that follow its effect.
     pub notes: Mutex<String>,
+    /// Its steps that are in force, if it is a sequence or a scenario.
+    pub steps: Mutex<OpenSteps>,
 }
 
 impl Active {
+    /// Returns the recorder of its steps.
+    pub(super) fn step_log<'a>(&'a self, cluster: &'a Cluster) -> StepLog<'a> {
+        StepLog::new(cluster, self)
+    }
+
     /// Returns true if a node is on this side of the targets. The nodes of other services stay with that side.
     pub(super) fn is_with(&self, side: &[NodeId], node: NodeId) -> bool {
         side.contains(&node) || !self.targets.contains(&node)
@@ -258,6 +266,7 @@ async fn play<S: Injector>(
         },
         Err(error) => record.error = Some(error),
     }
+    fault.step_log(cluster).end_all();
     record.has_provoked = fault.has_provoked.load(Relaxed);
     record.healed_ns = Some([heal, cluster.now_ns()]);
 }

@@ -25,7 +25,8 @@ pub(super) const DIRECTION: Setting =
 
 /// The setting `links`, which names the links themselves instead of target nodes.
 pub(super) const LINKS: Setting = Setting::new("links", Kind::Links, "")
-    .about("the same, spelled out; the others than the leader are f1, f2 …");
+    .about("the same, spelled out; the others than the leader are f1, f2 …")
+    .otherwise("those of the targets");
 
 /// The links of a fault. Runs store them as pairs of names.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]

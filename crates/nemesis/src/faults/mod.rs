@@ -67,6 +67,7 @@ mod sides;
 mod slow_cpu;
 mod spoiled;
 mod stage;
+mod step_log;
 mod swizzle;
 mod sync_error;
 mod targets;

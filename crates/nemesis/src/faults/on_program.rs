@@ -3,8 +3,9 @@
 use super::prelude::*;
 
 /// The setting `program`.
-pub const PROGRAM: Setting =
-    Setting::new("program", Kind::Name, "").about("only this one of a system file's programs");
+pub const PROGRAM: Setting = Setting::new("program", Kind::Name, "")
+    .about("only this one of a system file's programs")
+    .otherwise("all programs");
 
 /// A fault that reaches all programs of its nodes, or only one.
 #[derive(Serialize, Deserialize)]

@@ -16,7 +16,9 @@ pub const PARTITION: Fault = Fault {
     swarm: Weights::new(6, 4),
     settings: &[
         Setting::new("shape", Kind::Words(Split::WORDS), "").about("who is cut off from whom"),
-        Setting::new("cut", Kind::Cut, "").about("the same, spelled out"),
+        Setting::new("cut", Kind::Cut, "")
+            .about("the same, spelled out")
+            .otherwise("that of the shape"),
         Setting::new("means", Kind::Words(Means::WORDS), "")
             .about("whether the two ends notice it"),
     ],

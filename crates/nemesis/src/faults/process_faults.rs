@@ -9,6 +9,7 @@ use super::prelude::*;
 use super::settings::draw_time;
 use cluster::Tally;
 use console::counts::counted;
+use records::run::observation::Harm;
 
 /// Signal that ends a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -137,6 +138,9 @@ pub(super) async fn hang(
     if lasts.is_zero() {
         return;
     }
+    fault
+        .step_log(cluster)
+        .begin_harm(Harm::DiskStall, nodes, "kept from syncing");
     let stop_syncs = async || {
         for node in nodes {
             cluster.disks().hang(fault.id, *node, true);

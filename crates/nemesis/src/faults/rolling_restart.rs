@@ -12,7 +12,9 @@ pub const ROLLING_RESTART: Fault = Fault {
         Setting::new("how", Kind::Words(Signal::WORDS), "term").about("the signal that ends them"),
         Setting::new("down", Kind::Time, "5-200ms").about("how long each stays down"),
         Setting::new("gap", Kind::Time, "0-200ms").about("pause once one answers"),
-        Setting::new("flags", Kind::Text, "").about("flags that are added until the heal"),
+        Setting::new("flags", Kind::Text, "")
+            .about("flags that are added until the heal")
+            .otherwise("none"),
     ],
     trace: Trace::Visible,
     ..Fault::of::<RollingRestart>()

@@ -301,6 +301,9 @@ pub(super) async fn rely_on(
     stage.connect(side);
     for bad in &bad_nodes {
         cluster.processes().let_start(stage.fault.id, bad.node)?;
+        stage
+            .step_log()
+            .release(records::run::observation::Harm::Kill, &[bad.node]);
     }
 
     for bad in &bad_nodes {

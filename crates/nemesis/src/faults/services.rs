@@ -8,8 +8,9 @@ use records::faults::Family;
 use records::plan::layout::{FaultClass, Layout, ONLY, Service};
 
 /// The setting `service`, which every fault has.
-pub const SERVICE: Setting =
-    Setting::new("service", Kind::Text, "").about("only this one of a system file's services");
+pub const SERVICE: Setting = Setting::new("service", Kind::Text, "")
+    .about("only this one of a system file's services")
+    .otherwise("any service");
 
 impl View {
     /// Returns the view of a database before it starts, with this value of `--nodes`.

@@ -23,6 +23,8 @@ pub struct Setting {
     pub kind: Kind,
     /// Value if the user gives none. If it is empty, the fault decides.
     pub default: &'static str,
+    /// Words for the fault's own choice if `default` is empty.
+    pub otherwise: &'static str,
     /// Description of a few words.
     pub about: &'static str,
 }
@@ -34,6 +36,7 @@ impl Setting {
             name,
             kind,
             default,
+            otherwise: "random",
             about: "",
         }
     }
@@ -41,6 +44,11 @@ impl Setting {
     /// Adds the description.
     pub const fn about(self, about: &'static str) -> Setting {
         Setting { about, ..self }
+    }
+
+    /// Says what holds without the setting, if the fault does not choose at random.
+    pub const fn otherwise(self, otherwise: &'static str) -> Setting {
+        Setting { otherwise, ..self }
     }
 }
 

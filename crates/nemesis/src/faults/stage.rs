@@ -9,10 +9,14 @@ use sandbox::links::LinkBackend;
 use tokio::sync::{Mutex, MutexGuard};
 
 use crate::faults::prelude::*;
+use crate::faults::step_log::StepLog;
 use cluster::health::cores::Standstill;
 use cluster::health::recovery;
 use console::counts::counted;
 use records::run::observation::{Harm, NodeStatus};
+
+/// Effect of a step that has run an action.
+pub(super) const SUCCEEDED: &str = "the action succeeded";
 
 /// Pause between two looks for an event.
 pub(super) const LOOK: Duration = Duration::from_millis(5);
@@ -70,7 +74,8 @@ pub(super) fn describe_traffic(links: &Counters) -> Vec<String> {
 
 /// The setting `failover`.
 pub(super) const FAILOVER: Setting = Setting::new("failover", Kind::Time, "")
-    .about("the usual time of a failover, from which all waits follow");
+    .about("the usual time of a failover, from which all waits follow")
+    .otherwise("fails_over_within, or else the measured time, or else 1s");
 
 /// Returns the unit of a scenario's times.
 pub(super) fn failover(view: &View, settings: &Settings, rng: &mut StdRng) -> Duration {
@@ -180,6 +185,11 @@ impl<'a> Stage<'a> {
             unit: unit.time(),
             props,
         }
+    }
+
+    /// Returns the recorder of the steps.
+    pub(super) fn step_log(&self) -> StepLog<'a> {
+        self.fault.step_log(self.cluster)
     }
 
     /// Lets these nodes play, and not only the targets of the fault.
@@ -348,10 +358,14 @@ impl<'a> Stage<'a> {
 
     /// Sets the rule of each link, by its sender and receiver.
     pub(super) fn wire(&self, rule: impl Fn(NodeId, NodeId) -> Rule) {
-        for &(from, to) in &self.props.links.0 {
-            self.cluster
-                .links()
-                .want(self.fault.id, (from, to), rule(from, to));
+        let links = self.props.links.0.iter();
+        let mut rules = Vec::from_iter(links.map(|&(from, to)| ((from, to), rule(from, to))));
+        self.step_log().set_links(&rules);
+
+        // New blocks come first, so that no message passes between two states.
+        rules.sort_by_key(|(_, rule)| *rule == Rule::Pass);
+        for (link, rule) in rules {
+            self.cluster.links().want(self.fault.id, link, rule);
         }
     }
 
@@ -408,6 +422,7 @@ impl<'a> Stage<'a> {
     /// Does the same without a stall of their disks.
     pub(super) async fn kill_at_once(&self, nodes: &[NodeId]) -> Result<(), String> {
         let (cluster, fault, how) = (self.cluster, self.fault, How::kill(self.props.means));
+        self.step_log().begin_kill(nodes);
         if self.hits_whole_nodes() {
             cluster.processes().freeze(nodes);
         }
@@ -419,7 +434,51 @@ impl<'a> Stage<'a> {
 
     /// Starts these nodes, if the scenario keeps them down.
     pub(super) fn start(&self, nodes: &[NodeId]) -> Result<(), String> {
-        (nodes.iter()).try_for_each(|node| self.cluster.processes().revive(self.fault.id, *node))
+        for &node in nodes {
+            self.cluster.processes().revive(self.fault.id, node)?;
+        }
+        self.step_log().release(Harm::Kill, nodes);
+        Ok(())
+    }
+
+    /// Pauses these nodes until [`Stage::resume`].
+    pub(super) fn pause(&self, nodes: &[NodeId]) -> Result<(), String> {
+        let step = self.step_log().begin_harm(Harm::Pause, nodes, "paused");
+
+        let mut paused = Vec::new();
+        for &node in nodes {
+            if self.cluster.processes().pause(self.fault.id, node)? {
+                paused.push(node);
+                self.step_log()
+                    .note(step, Ok(format!("paused {}", list(&paused))));
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn resume(&self, nodes: &[NodeId]) {
+        for &node in nodes {
+            self.cluster.processes().resume(self.fault.id, node);
+        }
+        self.step_log().release(Harm::Pause, nodes);
+    }
+
+    /// Runs an operator's action at a node as one step. Returns true if the action has succeeded.
+    pub(super) async fn act(
+        &self,
+        name: &str,
+        node: NodeId,
+        action: impl Future<Output = Result<(), String>>,
+    ) -> bool {
+        let step = self
+            .step_log()
+            .begin(Some(name), &[node], format!("{name} ran on {node}"));
+        let result = action.await;
+
+        let has_succeeded = result.is_ok();
+        self.step_log()
+            .end_with(step, result.map(|()| SUCCEEDED.into()));
+        has_succeeded
     }
 
     /// Kills these nodes, and starts them again.

@@ -117,6 +117,7 @@ pub(super) fn finish(
             .behaviour()
             .note(|seen| *seen.kinds.crashes.entry(key).or_default() += 1);
         if sprung.means != Means::Error {
+            fault.step_log(cluster).begin_kill(&[node]);
             crashed = (cluster.processes().kill(fault.id, node))
                 .and_then(|_| cluster.disks().lose_power(fault.id, node, None));
         }

@@ -137,6 +137,7 @@ impl Work {
             has_provoked: false,
             acts_as: Default::default(),
             is_local: false,
+            part_of: None,
             failure: None,
             runs_old_program: None,
         };

@@ -477,6 +477,7 @@ mod tests {
             runs_old_program: None,
             acts_as: Default::default(),
             is_local: false,
+            part_of: None,
             failure: None,
         };
         let entry = again(injection.clone());

@@ -30,6 +30,8 @@ pub enum Subject {
     EntryPoint,
     /// Servers were up and work was done, between the faults or after them.
     LoadMetFaults,
+    /// Enough reads and writes succeeded outside the failover windows of a promise.
+    OutsideFailovers,
     /// Clients have judged the promise `serves_through`.
     Service,
     /// Somebody looked whether the cluster recovered after the last heal.
@@ -58,6 +60,9 @@ impl fmt::Display for Subject {
             Subject::Drivers => f.write_str("a driver finished"),
             Subject::EntryPoint => f.write_str("the load did anything"),
             Subject::LoadMetFaults => f.write_str("the load met the faults"),
+            Subject::OutsideFailovers => {
+                f.write_str("enough operations succeeded outside failovers")
+            }
             Subject::Service => f.write_str("a healthy core served"),
             Subject::Recovery => f.write_str("the cluster recovered"),
             Subject::FinalReads => f.write_str("the final reads were answered"),

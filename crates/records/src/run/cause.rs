@@ -151,6 +151,8 @@ word_enum! {
         Refuses = "a node answers only with errors",
         /// No node leads.
         NoLeader = "no node leads",
+        /// No node led until a member whose removal was acknowledged ran again.
+        NeedsRemoved = "the cluster needs a removed member",
         /// A node does not follow the leader, or has not caught up.
         Behind = "a node stays behind",
         /// A node still says that its disk is full.

@@ -41,7 +41,8 @@ pub struct Injection {
     /// Reason why the harness could not determine the requested target, and chose another node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guessed: Option<String>,
-    /// Failure of an operator action, with its output. It says nothing about the database.
+    /// Failure of an operator action with its output, or the reason why a sequence does not count as played. It says nothing
+    /// about the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
     /// For a step of an upgrade: true if the node answered, but not with the new program.
@@ -56,6 +57,9 @@ pub struct Injection {
     /// True if it acts within its targets, as on a clock or a disk, and not on links or on the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_local: bool,
+    /// Name of the sequence or the scenario of which it is one step. Only [`in_force`](super::steps::in_force) makes such faults.
+    #[serde(skip)]
+    pub part_of: Option<String>,
 }
 
 /// Shape of a requested fault that could not be injected. Its error says why.
@@ -64,10 +68,35 @@ pub const LEFT_OUT: &str = "left-out";
 /// Shape of the records that no plan orders: repairs, and the steps of an upgrade.
 pub const BY_OPERATOR: &str = "by-operator";
 
+/// The numbers of a run's faults. A fault that was left out does not count.
+pub struct FaultCounts {
+    /// Number of faults that were injected.
+    pub injected: u64,
+    /// Number of those with a measured effect.
+    pub with_effect: u64,
+}
+
+impl FaultCounts {
+    /// Counts these faults.
+    pub fn of(injections: &[Injection]) -> FaultCounts {
+        let injected = injections.iter().filter(|fault| fault.shape != LEFT_OUT);
+        FaultCounts {
+            injected: injected.clone().count() as u64,
+            with_effect: injected.filter(|fault| fault.effect.is_some()).count() as u64,
+        }
+    }
+}
+
 impl Injection {
     /// Returns true if it did anything to the cluster, and so may be the cause of a failure.
     pub fn has_acted(&self) -> bool {
         self.effect.is_some() || self.has_provoked
+    }
+
+    /// Returns true if it had an effect. A sequence must also have taken all its steps as they are written.
+    pub fn is_played(&self) -> bool {
+        let is_sequence = crate::faults::of(&self.fault).directs_clients;
+        self.effect.is_some() && !(is_sequence && self.failure.is_some())
     }
 
     /// Returns its description, or else its name and its variant.

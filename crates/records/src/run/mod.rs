@@ -46,4 +46,5 @@ pub mod role;
 pub mod run_end;
 pub mod seen;
 pub mod stacks;
+pub mod steps;
 pub mod upgrade;

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use crate::run::cores::Period;
 use crate::run::replica::Replica;
 use crate::run::role::NodeRole;
+use crate::run::steps::StepRecord;
 use stdx::word::word_enum;
 
 /// One observation, a line of `observations.jsonl`. `time_ns` is nanoseconds since the run began.
@@ -128,6 +129,8 @@ pub enum Observation {
         /// True for the start.
         is_blocked: bool,
     },
+    /// Start or end of a step of a sequence or a scenario.
+    Step(StepRecord),
     /// HTTP request that a fault has hit, or a neighbour of it on the same path. Its caller 0 stands for the clients.
     Request(Exchange),
     /// Change of the healthy core, or of the faults outside it.
@@ -322,5 +325,6 @@ pub fn time_ns(observation: &Observation) -> u64 {
         | Observation::Failover { time_ns, .. }
         | Observation::Process { time_ns, .. } => *time_ns,
         Observation::Request(exchange) => exchange.end_ns,
+        Observation::Step(step) => step.until_ns.unwrap_or(step.time_ns),
     }
 }

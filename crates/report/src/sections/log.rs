@@ -1,11 +1,13 @@
 //! Section about leaders and logs: elections, rolled back entries, and acknowledged writes that
 //! were lost.
 
+use checker::Valid;
 use maud::{Html, html};
 
 use crate::data::Data;
 use crate::html::Table;
 use crate::units;
+use verdict::checks::catalogue::ROLLBACK;
 use verdict::metrics::rollbacks::ranges;
 
 /// Maximum number of rollbacks in the table.
@@ -49,7 +51,7 @@ pub fn log(data: &Data<'_>, left_out: &mut Vec<String>) -> Option<Html> {
 fn rollbacks(data: &Data<'_>, left_out: &mut Vec<String>) -> Html {
     let rollbacks = &data.rollbacks;
     if rollbacks.all.is_empty() {
-        return html! { p { "No log entry was rolled back on any node." } };
+        return html! { @if rollbacks.are_logged { p { "No log entry was rolled back on any node." } } };
     }
 
     let mut table = Table::new(
@@ -112,13 +114,18 @@ fn acknowledged(data: &Data<'_>) -> Html {
         );
     }
 
+    let mut verdicts = data.run.verdicts.iter();
+    let has_failed =
+        verdicts.any(|verdict| verdict.checker == ROLLBACK.name && verdict.valid == Valid::No);
     html! {
         p.alarm {
             strong { (rolled_back(entries.len() as u64, "entry")) " although a client had been told that it was done." }
-            @if data.run.plan.promise().keeps() {
+            @if has_failed {
                 " That is a lost write."
-            } @else {
+            } @else if !data.run.plan.promise().keeps() {
                 " That is the price of this replication mode."
+            } @else {
+                " The check " (ROLLBACK.name) " says whether it came back."
             }
         }
         (table)

@@ -4,6 +4,7 @@ use maud::{Html, html};
 
 use crate::data::Data;
 use crate::units;
+use records::run::injection::FaultCounts;
 use verdict::metrics::operations::Latencies;
 
 /// Returns the tiles that apply to the run. Each has a title, a figure and a short explanation.
@@ -11,13 +12,7 @@ pub fn tiles(data: &Data<'_>) -> Html {
     let counts = data.counts;
     let latency =
         |of: fn(Latencies) -> u64| (data.latencies.map(of)).map_or("–".into(), units::duration);
-    let inflicted = data.run.injections.len() as u64;
-    let effective = data
-        .run
-        .injections
-        .iter()
-        .filter(|injection| injection.effect.is_some());
-    let effective = effective.count() as u64;
+    let faults = FaultCounts::of(&data.run.injections);
     let longest = data.outages.longest();
     let mut tiles = vec![
         (
@@ -69,7 +64,11 @@ pub fn tiles(data: &Data<'_>) -> Html {
     }
     tiles.push((
         "Faults that acted",
-        format!("{} of {}", units::count(effective), units::count(inflicted)),
+        format!(
+            "{} of {}",
+            units::count(faults.with_effect),
+            units::count(faults.injected)
+        ),
         match data.faults().join(", ") {
             none if none.is_empty() => "none were asked for".into(),
             kinds => kinds,

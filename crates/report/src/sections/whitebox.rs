@@ -87,6 +87,8 @@ fn situations(data: &Data<'_>) -> Vec<(&'static str, u64)> {
     }
     if data.has_leaders() {
         all.push(("another node became leader", data.leaders_in_time.changes()));
+    }
+    if data.rollbacks.are_logged {
         all.push((
             "log entries were rolled back",
             number(data.rollbacks.all.len()),

@@ -7,7 +7,7 @@ use crate::crash_state::FailedCopy;
 use crate::story::text::clipped;
 use crate::units::{count, counted, duration, moment, shortened};
 use records::result::account::{
-    Account, Blame, FaultList, Kind, Operation, Outcome, OwnWords, PowerLoss, Role,
+    Account, Blame, FaultList, Kind, Operation, Outcome, OwnWords, PowerLoss,
 };
 use records::result::failure::Detection;
 use records::run::crash_states::CrashState;
@@ -155,10 +155,11 @@ fn key(detection: &Detection) -> Option<&str> {
     detection.key.as_deref().filter(|key| !key.is_empty())
 }
 
+/// An account in a journal may have only the last operation that showed the write.
 fn lost_write(account: &Account) -> Option<&Operation> {
-    account.proof().into_iter().find(|operation| {
-        operation.outcome == Outcome::Acknowledged && operation.role == Role::Involved
-    })
+    let last_seen = account.detection.lost_write();
+    let acknowledged = last_seen.filter(|write| write.outcome == Outcome::Acknowledged);
+    account.lost_write.as_ref().or(acknowledged)
 }
 
 /// Returns the line in which a command that has exited says why.

@@ -10,6 +10,7 @@ use serde_json::json;
 use crate::tests::{contains, page};
 use crate::{Run, render, terminal, units};
 use records::run::logs::Log;
+use records::run::observation::Observation;
 use records::run::run_end::RunEnd;
 use verdict::fixture;
 
@@ -149,6 +150,9 @@ fn failed(folder: &Path, kind: &str, problem: &str) -> Run {
         let loss = json!({"kind": "power-loss", "time_ns": time_ns, "node": "n2", "fault": kill, "lost": lost});
         run.observations.push(serde_json::from_value(loss).unwrap());
     }
+    run.observations.retain(|seen| {
+        !matches!(seen, Observation::Status { time_ns, node, .. } if node == "n2" && *time_ns > 29_000 * MS)
+    });
     let line = json!({"log": "nodes/n2.log", "offset": 9, "number": 2, "text": "cannot open state.db", "message": "", "sign": "complaint"});
     let is_crash = kind == "crash";
     let end = is_crash.then(|| json!({"status": {"code": 1}}));

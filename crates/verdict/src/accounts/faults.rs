@@ -13,9 +13,9 @@ use records::run::observation::{Harm, Observation};
 /// Most characters of a fault's effect. That of an action is a program's output.
 const LONGEST_EFFECT: usize = 300;
 
-/// Returns the faults that were injected. One that was never healed has no end.
+/// Returns the faults that were injected, and the harmful steps of sequences and scenarios. One that was never healed has no end.
 pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
-    let mut windows = Window::all(&run.injections, u64::MAX);
+    let mut windows = Window::all(&run.in_force, u64::MAX);
     windows.retain(|window| window.injection.shape != LEFT_OUT);
 
     // A power loss may wait for its moment, and its words are about that moment.
@@ -46,8 +46,9 @@ pub(super) fn windows(run: &Run) -> Vec<Window<'_>> {
     }
 
     for window in &mut windows {
-        let is_plain = faults::find(&window.injection.fault)
-            .is_some_and(|row| row.is_survivable && !row.is_scenario);
+        let is_plain = window.injection.part_of.is_none()
+            && faults::find(&window.injection.fault)
+                .is_some_and(|row| row.is_survivable && !row.is_scenario);
         if let Some(loss_ns) = losses_ns.get(&window.injection.id).filter(|_| is_plain) {
             window.from_ns = (*loss_ns).min(window.to_ns).max(window.from_ns);
         }
@@ -64,6 +65,7 @@ pub(super) fn describe(run: &Run, window: &Window<'_>) -> Fault {
 
     Fault {
         name: injection.fault.clone(),
+        part_of: injection.part_of.clone(),
         words: injection.words(),
         targets: injection
             .targets

@@ -32,7 +32,7 @@ pub(super) fn date(run: &Run, detection: &mut Detection) {
     }
 }
 
-fn is_lost_append(detection: &Detection) -> bool {
+pub(super) fn is_lost_append(detection: &Detection) -> bool {
     matches!(&detection.kind, Kind::Undone(name) if name == AnomalyKind::LostAppend.name())
 }
 

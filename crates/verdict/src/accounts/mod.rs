@@ -66,6 +66,8 @@ pub fn of(run: &Run, detection: &Detection) -> Account {
 
     let (lines, quoted_line) = lines::decisive_lines(run, detection);
 
+    let operations = operations::around(run, detection);
+
     let mut account = Account {
         // `verdict.json` has the proof, and a journal needs none.
         detection: Detection {
@@ -76,7 +78,8 @@ pub fn of(run: &Run, detection: &Detection) -> Account {
             site: None,
             ..detection.clone()
         },
-        operations: operations::around(run, detection),
+        lost_write: operations::lost_write(run, detection, &operations),
+        operations,
         earlier_faults: before.len() - faults.len(),
         later_faults: later.len(),
         next_fault: later.first().map(|window| faults::describe(run, window)),

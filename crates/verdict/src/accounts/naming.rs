@@ -9,6 +9,7 @@ use records::result::account::Kind;
 use records::result::checks::CheckVerdict;
 use records::result::failure::Detection;
 use records::result::node_names::NodeNames;
+use records::run::steps;
 
 /// Most characters of the explanation of a detection.
 const LONGEST: usize = 4_000;
@@ -23,7 +24,8 @@ impl Run {
     pub(super) fn with_names(mut self) -> Run {
         let names = self.names();
 
-        for injection in &mut self.injections {
+        self.in_force = steps::in_force(&self.injections, &self.observations);
+        for injection in self.injections.iter_mut().chain(&mut self.in_force) {
             injection.description = names.in_sentence(&injection.description);
             // The effect of an action is the output of the user's program.
             if faults::find(&injection.fault).is_some() {

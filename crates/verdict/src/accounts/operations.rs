@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use checker::{History, Involved};
 
 use crate::accounts::transactions::Conflict;
-use crate::accounts::{Run, winner};
+use crate::accounts::{Run, first_miss, winner};
 use crate::failures::operations::{describe, on_key};
-use records::result::account::{Operation, Role};
+use records::result::account::{Kind, Operation, Outcome, Role};
 use records::result::failure::Detection;
 
 /// Most operations of the contradiction itself. A chain of compare-and-sets can have thousands.
@@ -101,6 +101,34 @@ pub fn around(run: &Run, detection: &Detection) -> Vec<Operation> {
     let mut operations: Vec<Operation> = chosen.into_values().collect();
     shorten(run, detection, &mut operations);
     operations
+}
+
+/// Returns the acknowledged write that a detection has lost. `shown` are the operations of its account.
+///
+/// The write that has won over the lost write is involved too, and is often the older of the two.
+pub(super) fn lost_write(
+    run: &Run,
+    detection: &Detection,
+    shown: &[Operation],
+) -> Option<Operation> {
+    let last_seen = detection.lost_write()?;
+
+    // These proofs begin with the write, and a later read may have been the last to show it.
+    let begins_with_write =
+        matches!(detection.kind, Kind::Gone { .. }) || first_miss::is_lost_append(detection);
+    let first = detection
+        .proof
+        .as_ref()
+        .and_then(|proof| proof.operations.first());
+    let write = match first.filter(|_| begins_with_write) {
+        Some(first) => describe(&run.history, &run.names(), first, Role::Involved),
+        None => last_seen.clone(),
+    };
+
+    let shortened = shown
+        .iter()
+        .find(|operation| operation.invoke == write.invoke);
+    Some(shortened.cloned().unwrap_or(write)).filter(|write| write.outcome == Outcome::Acknowledged)
 }
 
 /// Returns the number of the operation that began with this event.

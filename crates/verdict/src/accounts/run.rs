@@ -35,6 +35,8 @@ pub struct Run {
     pub history: History,
     /// Injected faults.
     pub injections: Vec<Injection>,
+    /// The same, with the steps of each sequence or scenario in its place. [`Run::explained`] fills it.
+    pub in_force: Vec<Injection>,
     /// Observations of the harness about the nodes and its own machine.
     pub observations: Vec<Observation>,
     /// Messages between nodes.
@@ -113,6 +115,7 @@ impl Run {
             plan: recorded.plan,
             history: recorded.history,
             injections: recorded.injections,
+            in_force: Vec::new(),
             observations: recorded.observations,
             messages: recorded.messages,
             node_events: node_events.unwrap_or_default(),
@@ -152,6 +155,7 @@ impl Run {
             plan,
             history: History::default(),
             injections: Vec::new(),
+            in_force: Vec::new(),
             observations: load::observations(folder)?,
             messages: Messages::default(),
             node_events: Vec::new(),

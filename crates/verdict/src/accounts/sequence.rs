@@ -5,13 +5,22 @@ use records::faults::sequence::{CAST, SKIPPED, STEPS, Sequence};
 use records::result::account::PlayedSequence;
 use records::result::failure::Detection;
 use records::run::injection::Injection;
-use records::run::observation;
+use records::run::{observation, steps};
 
 /// Returns the last sequence that began before a detection was certain. `None` if there was none.
 pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence> {
     let failed_ns = detection.certain_ns.or(detection.at_ns).unwrap_or(u64::MAX);
 
-    let begun = begun_until(&run.injections, failed_ns);
+    let recorded = steps::by_fault(&run.observations);
+    let mut begun = begun_until(&run.injections, failed_ns);
+
+    // A sequence first waits until the cluster serves, and the failure may be older than its first step.
+    begun.retain(|sequence| {
+        let first = recorded
+            .get(&sequence.id)
+            .and_then(|steps| steps.values().next());
+        first.is_none_or(|first| first.time_ns <= failed_ns)
+    });
     let (last, earlier) = begun.split_last()?;
 
     // Other checks than those of replies may judge at the end of the run, whenever the cluster has failed.
@@ -23,8 +32,16 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
     let nodes =
         cast.filter_map(|(letter, node)| Some((letter.clone(), names.of(node.as_str()?).into())));
 
+    let steps = Sequence::of_injection(last)?;
+    let later_steps = recorded.get(&last.id).map_or(0, |own| {
+        let begun = own.values().filter(|step| step.time_ns <= failed_ns);
+        let last_position = begun.filter_map(|step| step.position).max();
+        steps.steps.len().saturating_sub(last_position.unwrap_or(0))
+    });
+
     Some(PlayedSequence {
-        steps: Sequence::of_injection(last)?,
+        steps,
+        later_steps,
         nodes: nodes.collect(),
         has_leader: observation::has_leader(&run.observations),
         had_ended,

@@ -8,6 +8,7 @@ use records::result::account::{self};
 use records::result::failure::Detection;
 
 /// Gives a detection the key of its wrong reply. A check that compares two keys may have named the other one.
+/// A loss keeps the key of the lost write.
 pub(super) fn take_key(run: &Run, detection: &mut Detection) {
     let history = &run.history;
     let number = detection
@@ -17,6 +18,7 @@ pub(super) fn take_key(run: &Run, detection: &mut Detection) {
 
     if let Some(key) = number.and_then(|number| history.key(&history.operations()[number]))
         && detection.key.is_some()
+        && detection.lost_write().is_none()
     {
         detection.key = Some(key.to_string());
     }

@@ -83,7 +83,7 @@ checks! {
     /// Names an unmet obligation for which no other check speaks.
     MINIMUM_WORK = "enough", None, [HISTORY, ENDING], |_| None::<Output>;
     /// Checks that the cluster recovered after the last heal, and took writes again.
-    RECOVERY = "recovery", Some(Class::NoRecovery), [ENDING], |on| run_end::recovery(on.records);
+    RECOVERY = "recovery", Some(Class::NoRecovery), [ENDING], |on| run_end::recovery(on.records, &on.run.history);
     /// Checks that a healthy core served clients, beside clean faults and the half-working ones that `serves_through` names.
     OUTAGES = "outages", Some(Class::Outage), [HISTORY, OBSERVATIONS, ENDING], |on| liveness::outages(on.run).filter(|_| on.gap.is_none());
     /// Checks that a healthy core kept its leader, that its nodes caught up, and that actions worked in it.

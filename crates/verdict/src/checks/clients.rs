@@ -1,8 +1,5 @@
 //! Runs the checks that need nothing but the history.
 
-use std::time::Duration;
-
-use checker::availability::Availability;
 use checker::{Checker, History, Involved, Valid, Verdict};
 use workloads::{conditions, native_queue};
 
@@ -11,6 +8,8 @@ use crate::checks::{
     vanished,
 };
 use crate::failures::{CheckFailure, Class};
+use crate::metrics::operations::{Counts, Samples};
+use crate::metrics::outages::Outages;
 use console::counts::counted;
 use records::result::checks::{CheckVerdict, Facts};
 use records::result::excuse::Excuse;
@@ -135,9 +134,28 @@ fn has_torn(value: &serde_json::Value) -> bool {
 }
 
 pub(super) fn availability(input: &Input<'_>) -> [Output; 1] {
-    let heals = input.run.injections.iter().filter_map(|one| one.healed_ns);
-    let heals = heals.map(|[_, end]| Duration::from_nanos(end)).collect();
-    [of_library(Availability { heals }.check(&input.run.history))]
+    let run = input.run;
+    let samples = Samples::new(&run.history);
+    let counts: Counts = samples.iter().collect();
+    let invoked = samples.iter().count();
+
+    // The page and `verdict.json` have the same outages.
+    let longest = Outages::of_run(&samples, &run.observations).longest();
+    let outage = longest.map_or_default(|outage| {
+        format!(
+            "; the longest outage was {:.3} s, from {:.3} s",
+            outage.length_ns() as f64 / 1e9,
+            outage.from_ns as f64 / 1e9
+        )
+    });
+    [match counts.served() {
+        _ if invoked == 0 => Output::undecided("Unknown: no operation was invoked."),
+        0 => Output::undecided(format!("Unknown: none of {invoked} operations was served.")),
+        served => Output::passed(format!(
+            "{:.2} % of {invoked} operations were served{outage}.",
+            served as f64 * 100.0 / invoked as f64
+        )),
+    }]
 }
 
 /// Counts the operations that failed in a client program, such as one that has ended. The first unknown result gets the

@@ -2,6 +2,7 @@
 //!
 //! A failover is a change of the leaders with a margin on both sides. Before it, a replica may be behind. After it, the
 //! old leader may still answer. Only time without faults counts towards the margin, because neither can catch up during one.
+//! Of a sequence or a scenario, only the steps that were in force count as faults.
 //!
 //! | cluster | the leader change lasts |
 //! |---|---|
@@ -16,6 +17,7 @@ use crate::checks::StoredRun;
 use records::run::injection::Injection;
 use records::run::observation::Observation;
 use records::run::role::NodeRole;
+use records::run::steps;
 
 /// Reply of a node to a status request.
 struct Report<'a> {
@@ -37,6 +39,7 @@ enum Claim {
 /// Returns the failovers after `began_ns`, in nanoseconds since the run began. They are sorted and do not overlap.
 pub(super) fn of_run(run: &StoredRun, began_ns: u64, margin_ns: u64) -> Vec<Range<u64>> {
     let (layout, mut all) = (run.plan.layout(), Vec::new());
+    let faults = steps::in_force(&run.injections, &run.observations);
     // No other node can take over from a single one, whatever terms or faults there were.
     for group in layout.groups().iter().filter(|group| group.nodes.len() > 1) {
         let names: Vec<String> = group.nodes.iter().map(ToString::to_string).collect();
@@ -57,7 +60,7 @@ pub(super) fn of_run(run: &StoredRun, began_ns: u64, margin_ns: u64) -> Vec<Rang
             }
         };
         if counts {
-            all.extend(find(own(), &run.injections, began_ns, margin_ns));
+            all.extend(find(own(), &faults, began_ns, margin_ns));
         }
     }
     joined(all.into_iter())

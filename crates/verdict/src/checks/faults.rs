@@ -24,12 +24,24 @@ pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Output> {
         (one.error.is_none() && is_idle(one) && !has_missed(one))
             .then(|| why_no_effect(one).unwrap_or(NOT_MEASURED))
     });
+    let unplayed = group(
+        injections,
+        "had an effect, but did not go as written",
+        |one| {
+            one.failure
+                .as_deref()
+                .filter(|_| one.effect.is_some() && !one.is_played())
+        },
+    );
     let guessed = group(injections, "hit a guessed target", |one| {
         one.guessed.as_deref()
     });
 
     let has_failed = failed.is_some();
-    let clauses: Vec<String> = [failed, idle, guessed].into_iter().flatten().collect();
+    let clauses: Vec<String> = [failed, idle, unplayed, guessed]
+        .into_iter()
+        .flatten()
+        .collect();
     if has_failed {
         return Some(Output::undecided(clauses.join(". ")));
     }

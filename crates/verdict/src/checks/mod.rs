@@ -260,7 +260,8 @@ pub fn failures_of_nodes(run: Records<'_>) -> Vec<Failure> {
 
 /// Returns the results of the checks `recovery` and `nodes`.
 pub(crate) fn check_nodes(run: Records<'_>) -> Vec<Output> {
-    let of_recovery = run_end::recovery(run).map(|output| output.by(catalogue::RECOVERY.name));
+    let of_recovery = run_end::recovery(run, &checker::History::default())
+        .map(|output| output.by(catalogue::RECOVERY.name));
     let of_nodes = run_end::nodes(run).map(|output| output.by(catalogue::NODES.name));
     Vec::from_iter(of_recovery.into_iter().chain(of_nodes))
 }

@@ -4,15 +4,13 @@
 //! That is possible: a leader replaces an entry on some nodes, and another node that still has it leads next. It can
 //! then commit the entry.
 
-use std::collections::{HashMap, HashSet};
-
-use checker::{AnomalyKind, Event, History, Kind};
-use smol_str::{SmolStr, ToSmolStr};
+use checker::{AnomalyKind, Event, History};
 
 use crate::checks::kept::Log;
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output};
 use crate::failures::{CheckFailure, Proof};
+use crate::metrics::rollbacks::{Betrayed, Rollbacks};
 use records::run::observation::Observation;
 
 pub(super) fn check(input: &Input<'_>) -> Option<Output> {
@@ -33,58 +31,32 @@ fn rolled_back(
     (observations, gap): (&[Observation], Option<String>),
 ) -> Option<Output> {
     let columns = history.columns();
-    let all = || 0..columns.len();
-    if !all().any(|event| columns.to_entry(event).is_some()) {
+    if !(0..columns.len()).any(|event| columns.to_entry(event).is_some()) {
         return None;
     }
-    let rolled_back = observations
-        .iter()
-        .filter_map(|observation| match observation {
-            Observation::RolledBack { entries, .. } => Some(entries),
-            _ => None,
-        });
-    let rolled_back: HashSet<&str> = rolled_back.flatten().map(String::as_str).collect();
-    // Backwards, so that each entry keeps its first event.
-    let acknowledged: HashMap<SmolStr, usize> = all()
-        .rev()
-        .filter(|event| !rolled_back.is_empty() && columns.kind(*event) == Kind::Ok)
-        .filter_map(|event| Some((columns.to_entry(event)?, event)))
-        .filter(|(entry, _)| rolled_back.contains(entry.as_str()))
-        .collect();
-    // Count each entry once. Several nodes may drop it, and a node that receives it
-    // again may drop it again.
-    let mut dropped: HashSet<SmolStr> = HashSet::new();
+    let rollbacks = Rollbacks::new(history, observations);
     let longest = Log::longest(losses.logs);
     let mut failures = Vec::new();
     let mut allowed = 0;
     let mut open = 0;
-    for observation in observations {
-        let Observation::RolledBack { node, entries, .. } = observation else {
-            continue;
-        };
-        for entry in entries.iter().map(|entry| entry.to_smolstr()) {
-            let is_new = dropped.insert(entry.clone());
-            let Some(&event) = acknowledged.get(&entry).filter(|_| is_new) else {
-                continue;
-            };
+    for Betrayed {
+        entry, node, event, ..
+    } in &rollbacks.betrayed
+    {
+        let event = *event as usize;
+        let must_stay = losses.forbids(event).is_some();
 
-            let must_stay = losses.forbids(event).is_some();
-            match longest.as_ref().and_then(|log| log.has(&entry)) {
-                Some(false) if must_stay => {
-                    failures.push(acknowledged_and_dropped(
-                        node,
-                        &entry,
-                        &columns.event(event),
-                    ));
-                }
-                Some(false) => allowed += 1,
-                None if must_stay => open += 1,
-                Some(true) | None => {}
+        match longest.as_ref().and_then(|log| log.has(entry)) {
+            Some(false) if must_stay => {
+                failures.push(acknowledged_and_dropped(node, entry, &columns.event(event)));
             }
+            Some(false) => allowed += 1,
+            None if must_stay => open += 1,
+            Some(true) | None => {}
         }
     }
 
-    let dropped = dropped.len();
+    let dropped = rollbacks.entries();
     if !failures.is_empty() {
         let summary = format!(
             "{} of {dropped} rolled back entries had been acknowledged to clients",
@@ -101,6 +73,7 @@ fn rolled_back(
     }
 
     let summary = match dropped {
+        0 if !rollbacks.are_logged => return None,
         0 => "no entry was rolled back".into(),
         _ if allowed > 0 => format!(
             "{dropped} entries were rolled back, {allowed} of them acknowledged, which {} allows",
@@ -128,7 +101,7 @@ fn acknowledged_and_dropped(node: &str, entry: &str, event: &Event) -> CheckFail
 
 #[cfg(test)]
 mod tests {
-    use checker::{Process, Valid};
+    use checker::{Kind, Process, Valid};
     use serde_json::json;
 
     use super::*;

@@ -1,16 +1,19 @@
 //! Checks the end of a run: whether the cluster recovered, the files are intact, and
 //! no node ended by itself.
 
+use checker::History;
+
 use crate::checks::{Output, StoredRun};
+use crate::failures::last_answers::LastAnswers;
 use crate::failures::{CheckFailure, Class, Records};
 use crate::metrics::rivals;
 use console::counts::counted;
 use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
-use records::run::cause::{self, Cause, Kind};
+use records::run::cause::{self, Cause, Kind, Unrecovered};
 use records::run::run_end::RunEnd;
 
 /// Checks that the recovery after the last heal did not fail. [`recovery_observed`] says whether anybody saw it.
-pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
+pub(super) fn recovery(run: Records<'_>, history: &History) -> Option<Output> {
     let ending = run.ending?;
     let Some(problem) = &ending.not_recovered else {
         return Some(Output::passed(signs_of_recovery(run, ending)));
@@ -24,9 +27,19 @@ pub(super) fn recovery(run: Records<'_>) -> Option<Output> {
         return Some(Output::undecided(cause::explained(summary, &causes)));
     }
 
-    let summary = format!("the cluster did not recover after all faults had ended: {problem}");
+    let answers = LastAnswers::of(run, history);
+    let mut obstacles = ending.obstacles.iter();
+    let summary = if obstacles.any(|obstacle| obstacle.state == Unrecovered::NeedsRemoved) {
+        format!("the cluster did not recover by itself after all faults had ended: {problem}")
+    } else if let Some(late) = answers.late_in_words() {
+        format!(
+            "the cluster did not recover in time: at the time limit, the probes showed that {problem}; {late}"
+        )
+    } else {
+        format!("the cluster did not recover after all faults had ended: {problem}")
+    };
     let summary = cause::explained(summary, &causes);
-    let failures = CheckFailure::failed_recovery(&causes, &summary, run);
+    let failures = CheckFailure::failed_recovery(&causes, &summary, &answers, run);
     let mut quotes = cause::quotes(&causes);
     quotes.extend(
         ending

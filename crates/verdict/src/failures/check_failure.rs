@@ -23,6 +23,8 @@ pub struct CheckFailure {
     /// The nodes that it concerns, first the node on which it showed.
     pub(crate) nodes: Vec<String>,
     pub(crate) time: Interval,
+    /// The last time at which a node's state was known to be right, if the check knows that.
+    pub(crate) right_ns: Option<u64>,
     /// The evidence in words, for readers and for the patterns of known entries.
     pub(crate) explanation: String,
     pub(crate) evidence: Evidence,
@@ -67,6 +69,7 @@ impl CheckFailure {
             check_in_copy: None,
             nodes: Vec::new(),
             time: Interval::default(),
+            right_ns: None,
             explanation: explanation.into(),
             evidence: Evidence::Summary,
             crash_state: None,

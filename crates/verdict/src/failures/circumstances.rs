@@ -12,12 +12,18 @@ use records::result::verdict::Figures;
 use records::run::host_facts::BUILD;
 use records::run::injection::Injection;
 use records::run::observation::{Harm, Observation};
-use records::run::upgrade;
+use records::run::{steps, upgrade};
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
 const SLOW_CPU: &str = "slow-cpu";
 
 pub(super) fn of(run: Records<'_>, figures: &Figures, failures: &[CheckFailure]) -> Circumstances {
+    let in_force = steps::in_force(run.injections, run.observations);
+    let run = Records {
+        injections: &in_force,
+        ..run
+    };
+
     let effective = effective_faults(run, figures);
     let mut faults = &effective | &harmful_faults(run, &Scope::WHOLE_RUN);
 
@@ -26,11 +32,13 @@ pub(super) fn of(run: Records<'_>, figures: &Figures, failures: &[CheckFailure])
         .iter()
         .filter(|failure| is_outage_or_unrest(failure))
     {
-        faults.extend(
-            outage
-                .faults_meanwhile(run)
-                .map(|injection| injection.fault.clone()),
-        );
+        faults.extend(outage.faults_meanwhile(run).map(|injection| {
+            injection
+                .part_of
+                .as_ref()
+                .unwrap_or(&injection.fault)
+                .clone()
+        }));
     }
 
     // Under this control, a fault of that name only kills.
@@ -86,6 +94,12 @@ fn narrow(circumstances: &mut Circumstances, scope: &Scope, run: Records<'_>) {
 
 /// Keeps of its circumstances only what can have caused the `own` failures.
 pub(super) fn narrow_to_failure(failure: &mut Failure, own: &[&CheckFailure], run: Records<'_>) {
+    let in_force = steps::in_force(run.injections, run.observations);
+    let run = Records {
+        injections: &in_force,
+        ..run
+    };
+
     let circumstances = &mut failure.circumstances;
     if let Some(scope) = Scope::of_nodes(&failure.symptom, own, run) {
         narrow(circumstances, &scope, run);
@@ -154,11 +168,11 @@ fn fault_names(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
 
 /// Returns what was done to the nodes, and the names of the faults that did it.
 fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
-    let injections: BTreeMap<u64, &Injection> = run
-        .injections
-        .iter()
-        .map(|injection| (injection.id, injection))
-        .collect();
+    // The steps of a sequence share its id.
+    let mut injections: BTreeMap<u64, Vec<&Injection>> = BTreeMap::new();
+    for injection in run.injections {
+        injections.entry(injection.id).or_default().push(injection);
+    }
 
     let mut faults = BTreeSet::new();
     for observation in run.observations {
@@ -182,9 +196,11 @@ fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
             ),
             _ => continue,
         };
-        let Some(injection) = injections.get(id) else {
+        let Some(own) = injections.get(id) else {
             continue;
         };
+        let last_begun = own.iter().rfind(|step| step.planned_ns[0] <= *time_ns);
+        let injection = last_begun.unwrap_or(&own[0]);
 
         for &harm in harms {
             let reach = scope.reach_of(harm, node, *time_ns, injection, run);
@@ -195,7 +211,8 @@ fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
                 Reach::ThroughCluster => injection.fault != Harm::PowerLoss.to_string(),
                 Reach::Direct => true,
             };
-            faults.extend(is_felt.then(|| injection.fault.clone()));
+            let name = injection.part_of.as_ref().unwrap_or(&injection.fault);
+            faults.extend(is_felt.then(|| name.clone()));
             faults.extend((injection.fault != SLOW_CPU).then(|| harm.to_string()));
         }
     }

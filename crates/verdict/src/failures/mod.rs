@@ -20,6 +20,7 @@ pub(crate) mod excuse;
 mod identity;
 mod kinds;
 mod known;
+pub(crate) mod last_answers;
 mod offer;
 pub mod operations;
 mod ranking;

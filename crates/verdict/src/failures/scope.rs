@@ -11,7 +11,7 @@
 //! | a clue, a damaged file, a power loss, a fault of a clock, a disk or another resource | it was on that node |
 //! | a cut link | the node was at one of its ends |
 //! | the `kill`, `term`, `pause` or `partition` of another node | one of the two led, or they belong to different services, or the other node was not back for 2 s at the failure |
-//! | any other fault or action | always |
+//! | any other fault or action, and a step of a sequence or a scenario | always |
 //!
 //! Suppose that a power loss damages `index` at 1 s. A write is acknowledged at 2 s, and is gone at 3 s. An entry with
 //! `files = ["index"]` does not excuse that, because the power loss cannot have discarded this write.
@@ -153,7 +153,9 @@ impl Scope {
         let has_begun = injection
             .injected_ns
             .is_some_and(|[from_ns, _]| from_ns <= self.until_ns);
-        let is_aimed = injection.targets.iter().any(|target| self.has_node(target));
+        // The steps of a sequence are meant to act together, so each one counts for all nodes.
+        let is_aimed = injection.part_of.is_some()
+            || injection.targets.iter().any(|target| self.has_node(target));
 
         // The harms of a fault say whom it has reached, such as the ends of the links that it has cut.
         let names_its_nodes = || {

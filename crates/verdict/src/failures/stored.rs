@@ -102,6 +102,7 @@ impl CheckFailure {
             node_id: self.nodes.first().cloned(),
             at_ns: self.time.shown_ns,
             certain_ns: self.time.certain_ns,
+            right_ns: self.right_ns,
             lines: Some(vec![
                 terminal::shortened(&self.explanation, LONGEST_LINE).into(),
             ]),

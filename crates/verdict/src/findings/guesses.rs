@@ -141,8 +141,10 @@ fn suspects<'a>(
     let of_loss = account
         .loss_to_try()
         .and_then(|loss| begun_by(loss.at_ns).rfind(|fault| fault.spec.facts().ends_nodes));
-    let planned =
-        |acted: &Fault| begun_by(acted.from_ns).rfind(|fault| fault.spec.fault == acted.name);
+    let planned = |acted: &Fault| {
+        let name = acted.part_of.as_ref().unwrap_or(&acted.name);
+        begun_by(acted.from_ns).rfind(|fault| fault.spec.fault == *name)
+    };
     let of_requests = account
         .requests
         .iter()

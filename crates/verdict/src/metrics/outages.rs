@@ -6,6 +6,7 @@
 
 use crate::metrics::operations::{Samples, quantile};
 use crate::metrics::pauses::Pauses;
+use records::run::observation::Observation;
 
 /// Shortest outage in nanoseconds. For slow workloads the limit is higher (see [`Outages::new`]).
 const SHORTEST_NS: u64 = 100_000_000;
@@ -16,7 +17,7 @@ pub struct Outage {
     /// Start: the last served completion before the outage. If no client was waiting then, the
     /// first invocation after it.
     pub from_ns: u64,
-    /// End: the first served completion after the outage, or the end of the history.
+    /// End: the first served completion after the outage, or the end of the last operation.
     pub to_ns: u64,
     /// Part of that time for which Ordeal itself is to blame.
     pub paused_ns: u64,
@@ -39,7 +40,12 @@ pub struct Outages {
 }
 
 impl Outages {
-    /// Finds the outages of a run. O(operations · log operations).
+    /// Finds the outages of a run, without Ordeal's own pauses.
+    pub fn of_run(samples: &Samples<'_>, observations: &[Observation]) -> Outages {
+        Outages::new(samples).without(&Pauses::of(observations))
+    }
+
+    /// Finds the outages in a history. O(operations · log operations).
     ///
     /// Time without an open operation does not count. So an outage begins no earlier than the first
     /// invocation that had to wait.
@@ -56,9 +62,11 @@ impl Outages {
         drop(distances);
         let shortest_ns = SHORTEST_NS.max(usual.saturating_mul(10));
 
+        // After the last operation, nobody has asked whether the cluster serves.
+        let last_ns = samples.iter().map(|sample| sample.end_ns).max();
         let edges = std::iter::once(0)
             .chain(served())
-            .zip(served().chain([samples.end_ns]));
+            .zip(served().chain(last_ns));
         let mut all = Vec::new();
         // The operations are in the order of their invocations. `open_until` is the latest completion
         // among those invoked up to the last edge, so a client was waiting until then.
@@ -187,6 +195,7 @@ mod tests {
             [(5, 500)]
         );
         assert_eq!(outages(&[(0, 300, Answer::Info)], 300), [(0, 300)]);
+        assert_eq!(outages(&[(0, 300, Answer::Info)], 900), [(0, 300)]);
         assert_eq!(outages(&[], 0), []);
     }
 }

@@ -1,7 +1,7 @@
 //! Log entries that nodes dropped because they conflicted with those of a leader, and whether any
 //! had been acknowledged.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use checker::{History, Kind};
 
@@ -36,12 +36,13 @@ pub struct Betrayed {
 pub struct Rollbacks {
     /// Rollbacks in the order in which the harness noticed them.
     pub all: Vec<Rollback>,
-    /// Acknowledged writes that were rolled back. Empty if the database is correct and its
-    /// replication mode keeps every acknowledged write.
+    /// Acknowledged writes that were rolled back, each with the first node that dropped it. They may have come back.
     pub betrayed: Vec<Betrayed>,
     /// Number of acknowledged log entries, if any entry was rolled back. If it is 0, the replies name
     /// no entries, and an empty `betrayed` proves nothing.
     pub acknowledged: usize,
+    /// True if the nodes log their rollbacks. Otherwise an empty `all` proves nothing.
+    pub are_logged: bool,
 }
 
 impl Rollbacks {
@@ -51,11 +52,21 @@ impl Rollbacks {
             Observation::RolledBack { entries, .. } => Some(entries),
             _ => None,
         });
-        // The last acknowledgement of each dropped entry.
+        // The first acknowledgement of each dropped entry.
         let mut acknowledged: HashMap<&str, Option<u64>> = (dropped.flatten())
             .map(|entry| (entry.as_str(), None))
             .collect();
-        let mut rollbacks = Rollbacks::default();
+        // The same lines of a log have the changes of roles.
+        let mut observed = observations.iter();
+        let mut rollbacks = Rollbacks {
+            are_logged: observed.any(|seen| {
+                matches!(
+                    seen,
+                    Observation::Transition { .. } | Observation::RolledBack { .. }
+                )
+            }),
+            ..Rollbacks::default()
+        };
         if acknowledged.is_empty() {
             return rollbacks;
         }
@@ -65,8 +76,8 @@ impl Rollbacks {
                 continue;
             };
             rollbacks.acknowledged += 1;
-            if let Some(last) = acknowledged.get_mut(entry.as_str()) {
-                *last = Some(event as u64);
+            if let Some(first) = acknowledged.get_mut(entry.as_str()) {
+                first.get_or_insert(event as u64);
             }
         }
         for observation in observations {
@@ -79,12 +90,12 @@ impl Rollbacks {
                 continue;
             };
             for entry in entries {
-                if let Some(Some(event)) = acknowledged.get(entry.as_str()) {
+                if let Some(Some(event)) = acknowledged.remove(entry.as_str()) {
                     rollbacks.betrayed.push(Betrayed {
                         entry: entry.clone(),
                         node: node.clone(),
                         time_ns: *time_ns,
-                        event: *event,
+                        event,
                     });
                 }
             }
@@ -97,12 +108,10 @@ impl Rollbacks {
         rollbacks
     }
 
-    /// Returns the number of dropped entries. An entry that several nodes dropped counts once for
-    /// each of them.
+    /// Returns the number of dropped entries. Several nodes may drop one entry, and a node that gets it again may drop it again.
     pub fn entries(&self) -> u64 {
-        (self.all.iter())
-            .map(|rollback| rollback.entries.len() as u64)
-            .sum()
+        let all = self.all.iter().flat_map(|rollback| &rollback.entries);
+        HashSet::<&String>::from_iter(all).len() as u64
     }
 }
 

@@ -36,7 +36,7 @@ pub fn service(
 ) -> Service {
     let pauses = Pauses::of(observations);
     let samples = operations::Samples::new(history);
-    let outages = outages::Outages::new(&samples).without(&pauses);
+    let outages = outages::Outages::of_run(&samples, observations);
     let windows = fault_windows::Window::all(injections, samples.end_ns);
 
     let unpaused = samples.iter().map(|sample| operations::Sample {
@@ -105,7 +105,7 @@ pub fn measured(
     const SECOND: u64 = 1_000_000_000;
     let ms = |ns: u64| ns as f64 / 1e6;
     let samples = operations::Samples::new(history);
-    let outages = outages::Outages::new(&samples).without(&Pauses::of(observations));
+    let outages = outages::Outages::of_run(&samples, observations);
     let windows = fault_windows::Window::all(injections, samples.end_ns);
     let latencies = operations::Latencies::of(samples.iter());
     let counts: operations::Counts = samples.iter().collect();

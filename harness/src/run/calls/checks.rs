@@ -69,7 +69,10 @@ impl<'a> Checks<'a> {
                 self.progress.say(&format!("running the check {name}"));
                 self.run_on_each(name, &self.choose(on, nodes))?
             } else {
-                undecided("did not run", "it needs a cluster that serves".into())
+                undecided(
+                    "did not run",
+                    "it runs only after a successful recovery".into(),
+                )
             };
 
             result.needs_nodes = true;

@@ -166,6 +166,7 @@ impl Faults<'_> {
                 }
                 _ => drop(tokio::join!(self.run_load(nemesis, until), inject)),
             }
+            self.run_quiet_tail(nemesis).await;
         };
         let use_old_keys = async {
             if let Some(old_keys) = &self.phases.old_keys {
@@ -183,6 +184,26 @@ impl Faults<'_> {
             () = known_deadline::release_scenarios(deadline, cluster) => {}
         }
         cluster.members().begin_period(Period::default());
+    }
+
+    /// Lets the clients go on without faults, until enough of the run lies outside the failover windows of a promise.
+    async fn run_quiet_tail(&self, nemesis: &Nemesis) {
+        let Testbed { plan, cluster, .. } = self.phases.testbed;
+        let serving = cluster.serving();
+
+        // A scenario may have stopped the clients, so that the nodes must catch up without new writes.
+        let stays_quiet = serving.is_quiet() && !plan.stimulus.plays_sequences();
+        if stays_quiet || serving.unrecovered().is_some() {
+            return;
+        }
+
+        let rate = plan.stimulus.rate;
+        while self.clients.has_load() && nemesis.needs_quiet_tail() {
+            cluster.set_quiet(false);
+            self.clients
+                .run_load(Instant::now() + TAIL, Pace::ClosedLoop { rate })
+                .await;
+        }
     }
 
     async fn run_load(&self, nemesis: &Arc<Nemesis>, until: Instant) {

@@ -54,9 +54,9 @@ pub(in crate::run) async fn run(cluster: &Cluster, failed: Option<&FailedRecover
     }
 }
 
-/// Returns the nodes that a failed recovery names. `None` if a node that has ended explains it.
+/// Returns the nodes that a failed recovery names. `None` if a node that has ended explains it, or if no node is stuck any more.
 fn stuck_nodes(failed: &FailedRecovery) -> Option<Vec<NodeId>> {
-    if failed.causes.iter().any(|cause| cause.exit.is_some()) {
+    if failed.problem.has_ended() || failed.causes.iter().any(|cause| cause.exit.is_some()) {
         return None;
     }
 

@@ -59,6 +59,30 @@ impl Problem {
         problem
     }
 
+    /// Returns the problem of a cluster that had no leader for the time `waited`, and recovered when these removed members ran.
+    pub fn needs_removed(members: &str, waited: Duration) -> Problem {
+        let words = format!(
+            "no node led after {:.1} s, and the cluster recovered only when Ordeal had started {members} again, whose removal had been acknowledged",
+            waited.as_secs_f64()
+        );
+        let obstacle = Obstacle {
+            state: Unrecovered::NeedsRemoved,
+            node: None,
+            error: None,
+        };
+        Problem {
+            obstacles: vec![obstacle],
+            words,
+        }
+    }
+
+    /// Returns true if the cluster has got over the problem, so that its logs and stacks no longer show it.
+    pub fn has_ended(&self) -> bool {
+        self.obstacles
+            .iter()
+            .any(|obstacle| obstacle.state == Unrecovered::NeedsRemoved)
+    }
+
     fn refused_writes(node: impl Display, error: &str, words: String) -> Problem {
         let mut problem = Problem::new(Unrecovered::NoWrites, node, words);
         problem.obstacles[0].error = Some(error.into());
@@ -92,14 +116,20 @@ impl FailedRecovery {
         let starved = (2 * starved > since.elapsed()).then_some(starved);
         let silent = cluster.diagnosis().waits(since).await.into_iter();
 
+        let causes = if problem.has_ended() {
+            Vec::new()
+        } else {
+            cluster
+                .diagnosis()
+                .why_not_ready(Kind::FailedRecovery, since)
+                .await
+        };
+
         FailedRecovery {
             problem,
             starved,
             silent: silent.map(|(node, _)| node.to_string()).collect(),
-            causes: cluster
-                .diagnosis()
-                .why_not_ready(Kind::FailedRecovery, since)
-                .await,
+            causes,
         }
     }
 }
@@ -107,10 +137,13 @@ impl FailedRecovery {
 /// Waits until all nodes follow the same leader and have applied all its entries. Returns how long
 /// that took. If the database reports less, it waits for as much as the database reports.
 ///
+/// The time limit starts anew when Ordeal restarts a node, but only once for each node, or a crash loop would never end it.
+///
 /// # Errors
 /// The cluster has not recovered within `bound`, which a starved machine extends.
 pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
     let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
+    let mut restarts = BTreeMap::new();
     loop {
         let of_group = |group: Group| {
             let fresh = cluster.members().statuses_among(&group.nodes, began);
@@ -142,7 +175,13 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
             true => bound,
             false => bound.min(BOUND_IN_PART),
         };
-        if cluster.cores().is_overdue(began, bound) {
+        for node in cluster.nodes() {
+            if let Some(started) = cluster.processes().started(node).filter(|at| *at > began) {
+                restarts.entry(node).or_insert(started);
+            }
+        }
+        let limit_began = restarts.values().copied().max().unwrap_or(began);
+        if cluster.cores().is_overdue(limit_began, bound) {
             return Err(problem);
         }
         tokio::time::sleep(Duration::from_millis(20)).await;

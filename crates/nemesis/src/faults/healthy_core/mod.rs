@@ -306,6 +306,13 @@ impl HealthyCore {
         outside: &Outside,
         handover: Handover,
     ) -> Result<(), String> {
+        let steps = stage.step_log();
+        let description = format!(
+            "{} {}, beside a healthy core",
+            list(&outside.nodes),
+            self.kind.words(self.direction)
+        );
+        let step = steps.begin_enclosing(self.kind.fault().name, &outside.nodes, description);
         outside.begin(stage)?;
 
         let core = Core {
@@ -319,6 +326,10 @@ impl HealthyCore {
         };
 
         let effect = outside.end(stage).await?;
+        if let Some(effect) = &effect {
+            steps.note(step, Ok(effect.clone()));
+        }
+        steps.end_all();
         if let Some(effect) = effect.filter(|_| had_core) {
             stage.fault.count(1);
             stage.fault.note(effect);

@@ -67,6 +67,9 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
     } else {
         Harm::DiskError
     };
+    let steps = stage.step_log();
+    let description = format!("the disk of {shared} {words}");
+    let step = steps.begin(Some(harm.word()), &[shared], description.clone());
     stage.cluster.record_harm(id, shared, harm);
     let bad = BadNode::new(stage, shared);
     disk.want(
@@ -85,7 +88,8 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
     }
     if stage.until(|| disk.affected(id) > 0).await {
         stage.fault.count(1);
-        stage.fault.note(format!("the disk of {shared} {words}"));
+        stage.fault.note(description.clone());
+        steps.note(step, Ok(description));
     }
     stage.wait(0.1..0.3).await;
     disk.want(id, None);
@@ -94,6 +98,7 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
     }
     stage.kill(&[shared]).await?;
     drop(bad);
+    steps.end(step);
     stage.connect(&sides.next);
     stage.start(&[shared])?;
     if stage.serves(&sides.next).await {

@@ -145,10 +145,10 @@ pub(in crate::faults) async fn run_an_action(stage: &mut Stage<'_>, nodes: &[Nod
         return;
     };
     for &node in nodes {
+        let mut scope = cluster.actions().scope(node, node).await;
         // The scenario goes on without an action that fails.
-        let _ = cluster
-            .actions()
-            .act(name, &mut cluster.actions().scope(node, node).await)
+        stage
+            .act(name, node, cluster.actions().act(name, &mut scope))
             .await;
     }
 }
@@ -205,11 +205,12 @@ async fn depend_on(stage: &mut Stage<'_>, node: NodeId) -> Result<(), String> {
         && stage.chance(0.4)
         && stage.cluster.members().led().contains(&leader)
         && stage
-            .cluster
-            .actions()
-            .hand_over(leader, node)
+            .act(
+                actions::TRANSFER_LEADER,
+                leader,
+                stage.cluster.actions().hand_over(leader, node),
+            )
             .await
-            .is_ok()
     {
         stage.work(0.5..1.0).await;
         return Ok(());

@@ -8,38 +8,52 @@ use crate::faults::stage::Stage;
 /// One link of the leader after the other holds its messages, and often the leader stops, too. When the others have
 /// gone on without it, the messages arrive, one link after the other. None of them may count for the present.
 pub(super) async fn late_messages(stage: &mut Stage<'_>) -> Result<(), String> {
-    let (cluster, id, leader) = (stage.cluster, stage.fault.id, stage.nodes[0]);
+    let leader = stage.nodes[0];
     let mut links = stage.props.links.of(leader).0;
     links.shuffle(&mut stage.rng);
     let is_paused = stage.chance(0.7);
     let hold = Rule::Hold(Duration::from_millis(stage.rng.random_range(0..8)));
     let first = stage.rng.random_range(0..=links.len());
+    let mut held = Vec::new();
     // All this must be over before anybody misses the leader.
     for (at, link) in links.iter().enumerate() {
         if at == first {
+            hold_only(stage, &held, &hold);
             stage.wait(0.0..0.6).await;
         }
         if !is_paused || stage.chance(0.8) {
-            cluster.links().want(id, *link, hold.clone());
+            held.push(*link);
         }
     }
+    hold_only(stage, &held, &hold);
     if is_paused {
         stage.wait(0.0..0.1).await;
-        cluster.processes().pause(id, leader)?;
+        stage.pause(&[leader])?;
     }
     if !stage.serves(&stage.others(leader)).await {
         return Ok(());
     }
     stage.work(0.0..1.0).await;
-    cluster.processes().resume(id, leader);
+    stage.resume(&[leader]);
     stage.work(0.0..0.1).await;
     links.shuffle(&mut stage.rng);
     for link in links {
-        cluster.links().want(id, link, Rule::Pass);
+        held.retain(|other| *other != link);
+        hold_only(stage, &held, &hold);
         stage.work(0.0..0.05).await;
     }
     stage.work(0.2..0.6).await;
     Ok(())
+}
+
+fn hold_only(stage: &Stage<'_>, links: &[(NodeId, NodeId)], hold: &Rule) {
+    stage.wire(|from, to| {
+        if links.contains(&(from, to)) {
+            hold.clone()
+        } else {
+            Rule::Pass
+        }
+    });
 }
 
 /// Random majorities follow each other. Each ends at a random time, right after its election, or after some writes.

@@ -83,6 +83,10 @@ async fn let_a_minority_leave(stage: &mut Stage<'_>) {
         } else {
             Change::Remove(node)
         };
+        let description = format!("the leader was asked to take the vote of {node}");
+        stage
+            .step_log()
+            .begin_change_of_members(&[node], description);
         let is_committed = membership::change(cluster, &change, stage.unit).await;
         if is_committed {
             stage.fault.count(1);
@@ -92,10 +96,13 @@ async fn let_a_minority_leave(stage: &mut Stage<'_>) {
 }
 
 fn split(stage: &Stage<'_>, side: &[NodeId]) {
-    stage
-        .props
-        .links
-        .cut_off_from_others(stage.cluster, stage.fault, side);
+    stage.wire(|from, to| {
+        if stage.fault.is_with(side, from) == stage.fault.is_with(side, to) {
+            Rule::Pass
+        } else {
+            Rule::Drop
+        }
+    });
 }
 
 /// Asks the first node of a side to go on with that side alone.
@@ -106,14 +113,16 @@ async fn evict_others(stage: &mut Stage<'_>, side: &[NodeId]) {
 
     // A node that does not lead refuses the request, so that tests no change of members.
     let leads = stage.cluster.members().leader_among(&[asked]).is_some();
+    let request = format!("{asked} was asked to remove {}", list(&others));
+    stage
+        .step_log()
+        .begin_change_of_members(&stage.nodes, request.clone());
     evict::remove(stage.cluster, asked, side, &others, &mut stage.rng).await;
     stage.wait(0.1..0.3).await;
 
     if leads && evict::has_taken_change(stage.cluster, asked).await {
         stage.fault.count(1);
-        stage
-            .fault
-            .note(format!("{asked} was asked to remove {}", list(&others)));
+        stage.fault.note(request);
     } else if leads {
         evict::note_refusal(stage.cluster, stage.fault);
     }

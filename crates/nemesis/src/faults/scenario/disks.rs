@@ -9,7 +9,9 @@ use super::wiring::{LEADS, Wiring};
 use crate::faults::injector::Active;
 use crate::faults::spoiled::{BitFlip, Victim};
 use cluster::Cluster;
+use records::faults::BIT_ROT;
 use records::node::NodeId;
+use records::run::observation::Harm;
 
 /// Most syncs that a disk finishes between its stall and the power loss.
 const LAST_SYNCS: u64 = 4;
@@ -25,6 +27,9 @@ pub(super) async fn last_sync(stage: &Stage<'_>, rng: &mut StdRng) -> Played {
         victims[0] = stage.leader();
     }
     stage.allow(&Wiring::star(stage.leader(), stage.first(), LEADS));
+    stage
+        .step_log()
+        .begin_harm(Harm::DiskStall, &victims, "kept from syncing");
     for &node in &victims {
         cluster.processes().may_end(stage.fault.id, node);
         cluster.disks().shim(node).set_disk_hangs(true);
@@ -59,9 +64,16 @@ pub(super) async fn damaged_copy(stage: &Stage<'_>, rng: &mut StdRng) -> Played 
     let (cluster, owner, node) = (stage.cluster, stage.fault.id, stage.shared()[0]);
     stage.works(stage.first()).await?;
     stage.allow(&Wiring::default());
+    let steps = stage.step_log();
+    let step = steps.begin(
+        Some(BIT_ROT.name),
+        &[node],
+        format!("{node} was restarted on damaged files"),
+    );
     for _ in 0..FLIPS {
         let victim = Victim::of(&BitFlip { draw: rng.random() }, cluster, owner, node)?;
         let damaged = Damaged { stage, victim };
+        steps.note(step, Ok("a bit was flipped".into()));
         cluster.processes().let_start(owner, node)?;
         if damaged.victim.starts(cluster).await {
             stage.works(stage.second()).await?;

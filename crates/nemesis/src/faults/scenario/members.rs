@@ -16,6 +16,10 @@ const CHANCE: f64 = 3.5;
 /// An operator removes the nodes that a leader cannot reach. The quorums of all configurations that can be in effect
 /// must overlap (Raft dissertation, chapter 4).
 pub(super) async fn rival_changes(stage: &Stage<'_>, rng: &mut StdRng) -> Played {
+    let description = "leaders were asked to remove members".into();
+    stage
+        .step_log()
+        .begin_change_of_members(&stage.nodes, description);
     if stage.nodes.len().is_multiple_of(2) {
         return remove_each_other(stage).await;
     }

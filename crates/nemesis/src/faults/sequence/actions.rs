@@ -13,10 +13,13 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::player::Played;
 use crate::faults::prelude::*;
+use crate::faults::stage::SUCCEEDED;
+use crate::faults::step_log::StepLog;
 
 /// The way to start actions.
 pub(super) struct Actions<'a> {
     cluster: &'a Cluster,
+    steps: StepLog<'a>,
     played: &'a Mutex<Played>,
     started: mpsc::UnboundedSender<BoxFuture<'a, ()>>,
 }
@@ -37,6 +40,7 @@ impl<'a> Actions<'a> {
     /// Also returns the future in which the actions run. That future never ends.
     pub(super) fn new(
         cluster: &'a Cluster,
+        steps: StepLog<'a>,
         played: &'a Mutex<Played>,
     ) -> (Actions<'a>, impl Future<Output = ()> + Send + 'a) {
         let (started, mut arrivals) = mpsc::unbounded_channel();
@@ -53,6 +57,7 @@ impl<'a> Actions<'a> {
         };
         let actions = Actions {
             cluster,
+            steps,
             played,
             started,
         };
@@ -68,13 +73,36 @@ impl<'a> Actions<'a> {
         done_when: DoneWhen,
     ) -> Ending {
         let Actions {
-            cluster, played, ..
+            cluster,
+            steps,
+            played,
+            ..
         } = *self;
         let (end, ending) = oneshot::channel();
+
+        let mut description = format!("{name} ran on {node}");
+        if !targets.is_empty() {
+            description += &format!(" for {}", list(&targets));
+        }
+        let mut involved = targets.clone();
+        involved.retain(|target| *target != node);
+        involved.insert(0, node);
+        let step = steps.begin(Some(name), &involved, description);
+
+        // Only the end of the sequence undoes such an action.
+        let has_undo = cluster
+            .actions()
+            .find(name)
+            .is_ok_and(|(_, action)| action.undo.is_some());
+        let stays_in_force = has_undo || super::takes_votes(name);
 
         // Neither receiver is needed any more if a send fails.
         let _ = self.started.send(Box::pin(async move {
             let result = run(cluster, played, name, node, targets, done_when).await;
+            steps.note(step, result.clone().map(|()| SUCCEEDED.into()));
+            if !stays_in_force {
+                steps.end(step);
+            }
             match &result {
                 Ok(()) => drop(lock(played).completed.insert(name.into())),
                 Err(error) => drop(lock(played).errors.insert(name.into(), error.clone())),
@@ -122,10 +150,22 @@ async fn run(
     };
 
     for change in &changes {
+        let mut leaving = cluster.members().led();
+        match change {
+            Change::Remove(target) => leaving.retain(|member| member == target),
+            Change::Voters(voters) => leaving.retain(|member| !voters.contains(member)),
+            _ => leaving.clear(),
+        }
+
+        // Any other change may bring a node back, even if its outcome stays unknown.
+        if !matches!(change, Change::Remove(_)) {
+            lock(played).removed.clear();
+        }
         cluster
             .members()
             .change(node, change, Duration::MAX)
             .await?;
+        lock(played).removed.extend(leaving);
     }
     Ok(())
 }

@@ -10,6 +10,7 @@ use cluster::health::recovery::{self, Problem};
 use cluster::members::membership;
 use records::run::cores::LONGEST_BACKOFF;
 use sandbox::links::LinkBackend;
+use stdx::sync::lock;
 
 use super::actions;
 use super::player::Player;
@@ -21,6 +22,8 @@ const FOR_OPTIONAL_READS: f64 = 2.0;
 const RESTORES: u32 = 4;
 /// Time after which the members are restored again while the nodes do not agree, in failovers.
 const BETWEEN_RESTORES: f64 = 3.0;
+/// Time between two reads at a cluster that has no leader, in failovers.
+const BETWEEN_PROBES: f64 = 2.0;
 
 impl Player<'_> {
     /// Heals all faults of a sequence, and reads all its writes at every node.
@@ -32,10 +35,14 @@ impl Player<'_> {
         let backoff = self.backoff();
 
         self.heal_links();
-        for node in std::mem::take(&mut self.cast.stopped) {
-            cluster.processes().resume(self.stage.fault.id, node);
-            cluster.processes().let_start(self.stage.fault.id, node)?;
-        }
+        let processes = cluster.processes();
+        let stopped = Vec::from_iter(std::mem::take(&mut self.cast.stopped));
+        let (paused, down): (Vec<_>, Vec<_>) = stopped
+            .iter()
+            .partition(|node| processes.is_running(**node));
+        self.stage.step_log().note_repair(&paused, "resumed");
+        self.stage.resume(&stopped);
+        self.start(&down)?;
         self.read_everywhere().await;
 
         // Each action has a time limit of its own.
@@ -45,7 +52,9 @@ impl Player<'_> {
         actions::undo(cluster, self.played).await;
 
         let healed = Instant::now();
-        if !self.agrees(healed, backoff).await {
+        let has_agreed = self.agrees(healed, backoff).await;
+        self.stage.step_log().end_all();
+        if !has_agreed {
             return Ok(());
         }
 
@@ -73,39 +82,92 @@ impl Player<'_> {
         let limit = cluster.profile().recovers_within + extra;
 
         let agree = async {
-            if !self.changes_members && !cluster.members().has_unconfirmed_change() {
-                return recovery::wait(cluster, limit).await.map(drop);
+            if self.changes_members || cluster.members().has_unconfirmed_change() {
+                self.agree_with_removed_members(since, limit).await
+            } else {
+                recovery::wait(cluster, limit).await.map(drop)
             }
-
-            // A deposed leader still lists the old members, so only a list after an agreement shows that all nodes vote.
-            for round in 0..RESTORES {
-                let changes = match membership::restore(cluster, limit).await {
-                    Ok(changes) => changes,
-                    Err(problem) => {
-                        // Nodes without a vote may follow their leader, but then a sequence tests no quorum.
-                        self.note_gap(format!("the members were not restored: {problem}"));
-
-                        // The cluster has had its time. This wait only names what is missing.
-                        return recovery::wait(cluster, limit / 5).await.map(drop);
-                    }
-                };
-                if round > 0 && changes == 0 {
-                    if cluster.reports() == Reports::Log {
-                        cluster.members().confirm_all_vote();
-                    }
-                    break;
-                }
-                tokio::select! {
-                    agreed = recovery::wait(cluster, limit) => agreed?,
-                    never = self.keep_restoring(limit) => never,
-                };
-            }
-            Ok(())
         };
-
         tokio::select! {
             agreed = agree => agreed.map_err(|problem| self.give_up(problem, since)).is_ok(),
             () = self.tend_until_repair() => false,
+            never = self.probe_without_leader() => never,
+        }
+    }
+
+    /// Restores the members. If that fails while removed members are down, it starts those and gives the cluster its whole
+    /// time again. A cluster must not need a member whose removal it has acknowledged.
+    async fn agree_with_removed_members(
+        &self,
+        since: Instant,
+        limit: Duration,
+    ) -> Result<(), Problem> {
+        let cluster = self.stage.cluster;
+        let Err(problem) = self.restore_members(limit).await else {
+            return Ok(());
+        };
+
+        let waited = since.elapsed();
+        let has_leader =
+            cluster.reports() == Reports::Nothing || cluster.members().leader().is_some();
+        let mut down = self.stage.nodes.clone();
+        down.retain(|node| {
+            !cluster.processes().is_running(*node) && !cluster.diagnosis().stays_down(*node)
+        });
+        if down.is_empty() || self.start(&down).is_err() {
+            return Err(problem);
+        }
+        self.restore_members(limit).await?;
+
+        let are_removed = down
+            .iter()
+            .all(|node| lock(self.played).removed.contains(node));
+        if are_removed && !has_leader {
+            return Err(Problem::needs_removed(&list(&down), waited));
+        }
+        Ok(())
+    }
+
+    async fn restore_members(&self, limit: Duration) -> Result<(), Problem> {
+        let cluster = self.stage.cluster;
+
+        // A deposed leader still lists the old members, so only a list after an agreement shows that all nodes vote.
+        for round in 0..RESTORES {
+            let changes = match membership::restore(cluster, limit).await {
+                Ok(changes) => changes,
+                Err(problem) => {
+                    // The cluster has had its time. This wait only names what is missing.
+                    recovery::wait(cluster, limit / 5).await?;
+
+                    // Nodes without a vote may follow their leader, but then a sequence tests no quorum.
+                    self.note_gap(format!("the members were not restored: {problem}"));
+                    return Ok(());
+                }
+            };
+            if round > 0 && changes == 0 {
+                if cluster.reports() == Reports::Log {
+                    cluster.members().confirm_all_vote();
+                }
+                break;
+            }
+            tokio::select! {
+                agreed = recovery::wait(cluster, limit) => agreed?,
+                never = self.keep_restoring(limit) => never,
+            };
+        }
+        Ok(())
+    }
+
+    /// Lets a client ask a cluster that has no leader, so that the history shows how long the outage lasts. With a leader,
+    /// a read could free a stuck node.
+    async fn probe_without_leader(&self) -> ! {
+        let cluster = self.stage.cluster;
+        loop {
+            tokio::time::sleep(self.stage.unit.mul_f64(BETWEEN_PROBES)).await;
+
+            if cluster.reports() != Reports::Nothing && cluster.members().leader().is_none() {
+                self.clients.probe(self.cast.leader()).await;
+            }
         }
     }
 

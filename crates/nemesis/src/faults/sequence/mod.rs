@@ -37,7 +37,9 @@ pub const SEQUENCE: Fault = Fault {
     facts: &facts::SEQUENCE,
     swarm: Weights::new(0, 0),
     settings: &[
-        Setting::new(STEPS, Kind::Steps, "").about("play only this sequence"),
+        Setting::new(STEPS, Kind::Steps, "")
+            .about("play only this sequence")
+            .otherwise("generated"),
         Setting::new("form", Kind::Words(GENERATED_FORMS), "").about("generate only this kind"),
         Setting::new("crashes", Kind::Words(Crashes::WORDS), "yes")
             .about("whether generated steps may crash nodes"),
@@ -97,8 +99,12 @@ fn no_traffic(cluster: &Cluster) -> String {
 
 /// Returns true if a step can take the vote of a node.
 fn changes_members(step: &Step) -> bool {
-    let removals = [DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS];
-    step.acts_as().is_some_and(|name| removals.contains(&name))
+    step.acts_as().is_some_and(takes_votes)
+}
+
+/// Returns true if the action with this name can take the vote of a node.
+pub(super) fn takes_votes(action: &str) -> bool {
+    [DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS].contains(&action)
 }
 
 fn admits(settings: &Settings, view: &View) -> Result<(), String> {
@@ -271,11 +277,8 @@ impl Injector for PlannedSequence {
         self.learn(cluster, &played);
 
         let traffic = stage::describe_traffic(&links);
-        let blocks_links = self
-            .steps
-            .steps
-            .iter()
-            .any(|step| matches!(step, Step::Block(..)));
+        let mut taken = self.steps.steps.iter().take(played.taken);
+        let blocks_links = taken.any(|step| matches!(step, Step::Block(..)));
         let missed_links = (blocks_links && traffic.is_empty()).then(|| no_traffic(cluster));
 
         let mut clauses = stage::describe_harms(&cluster.harms_of(fault.id));
@@ -283,16 +286,30 @@ impl Injector for PlannedSequence {
         clauses.extend(played.completed.iter().map(|name| format!("ran {name}")));
 
         // The effect of one step must not hide that another step had none.
-        if let Some(gap) = played.first_gap().or(missed_links) {
+        let unfinished =
+            (played.taken < self.steps.steps.len()).then(|| self.unfinished(cluster, &played));
+        if let Some(gap) = played.first_gap().or(unfinished).or(missed_links) {
             fault.provoked();
             fault.failed(gap);
-            return Ok(None);
         }
         Ok((!clauses.is_empty()).then(|| clauses.join(", ")))
     }
 }
 
 impl PlannedSequence {
+    /// Says why the sequence has ended before its last step.
+    fn unfinished(&self, cluster: &Cluster, played: &Played) -> String {
+        let place = format!("after {} of {} steps", played.taken, self.steps.steps.len());
+
+        if cluster.serving().unrecovered().is_some() {
+            format!("the cluster failed {place}")
+        } else if cluster.serving().is_stopped() {
+            format!("the run was stopped {place}")
+        } else {
+            format!("its time ended {place}: drop the field `for` from the schedule")
+        }
+    }
+
     /// Notes how many messages the situation had, so that later sequences do not wait for more.
     fn learn(&self, cluster: &Cluster, played: &Played) {
         let Some((situation, count)) = self.situation.clone().zip(played.messages) else {

@@ -7,9 +7,11 @@ use std::time::Instant;
 use cluster::deployment::actions::{
     DEMOTE_MEMBER, OF_MEMBERS, REMOVE_MEMBER, SET_VOTERS, Scope, TRANSFER_LEADER,
 };
+use console::counts::counted;
 use records::faults::sequence::{
     Control, Event, Form, Letter, Links, Means, Role, Roles, Sequence, Step,
 };
+use records::run::observation::Harm;
 use sandbox::links::{LinkId, MessageWatch};
 use stdx::sync::lock;
 use tokio::time::timeout_at;
@@ -39,6 +41,10 @@ pub(super) struct Played {
     pub(super) cast: BTreeMap<Letter, NodeId>,
     /// True if the cluster was not ready, so that no step was taken.
     pub(super) skipped: bool,
+    /// Number of steps that have run to their end.
+    pub(super) taken: usize,
+    /// The nodes whose removal was acknowledged, since the last request that could add a node.
+    pub(super) removed: BTreeSet<NodeId>,
     /// Names of the actions that have succeeded.
     pub(super) completed: BTreeSet<String>,
     /// Each action that may need its undo, and whether the action has succeeded.
@@ -114,7 +120,7 @@ pub(super) async fn play<'a>(
     played: &'a Mutex<Played>,
 ) -> Result<(), String> {
     let cluster = stage.cluster;
-    let (actions, run_actions) = Actions::new(cluster, played);
+    let (actions, run_actions) = Actions::new(cluster, stage.step_log(), played);
 
     let mut player = Player {
         load,
@@ -155,6 +161,7 @@ impl<'a> Player<'a> {
 
         self.take_steps(steps).await?;
         self.watch = None;
+        self.stage.step_log().set_position(None);
         if self.has_failed_to_recover() {
             return Ok(());
         }
@@ -173,6 +180,11 @@ impl<'a> Player<'a> {
         }
 
         for (position, step) in steps.iter().enumerate() {
+            // Nobody has read the text of a scenario's steps.
+            if self.load == Load::Ordered {
+                self.stage.step_log().set_position(Some(position + 1));
+            }
+
             if self.load == Load::Workload && *step == Step::Wait(Event::Service) {
                 // Any further step could hide that the majority is stuck.
                 if !self.stage.serves(&self.serving_side()).await {
@@ -185,6 +197,7 @@ impl<'a> Player<'a> {
             self.take_step(before, step, steps.get(position + 1))
                 .await?;
             lock(self.played).cast.clone_from(&self.cast.letters);
+            lock(self.played).taken = position + 1;
 
             // A further step could free the stuck node before Ordeal has collected the evidence.
             if self.has_failed_to_recover() {
@@ -225,15 +238,7 @@ impl<'a> Player<'a> {
             Step::Block(means, links) => self.block(*means, links),
             Step::Heal => self.heal_links(),
             Step::Process(control, roles) => self.control(*control, roles).await?,
-            Step::Write { count, node } => {
-                let node = self.cast.node(*node);
-                let deadline = self.deadline(&[node], is_hurried);
-                // The history has the answers.
-                let _ = self.clients.write(node, *count, deadline).await;
-                if self.cast.is_hindered(node) {
-                    self.clients.give_up_flood(*count);
-                }
-            }
+            Step::Write { count, node } => self.write(*count, *node, is_hurried).await,
             Step::Run {
                 action,
                 nodes,
@@ -283,6 +288,26 @@ impl<'a> Player<'a> {
         watch.stop_at(*number, &links);
     }
 
+    async fn write(&mut self, count: u32, node: Role, is_hurried: bool) {
+        let node = self.cast.node(node);
+        let deadline = self.deadline(&[node], is_hurried);
+        let steps = self.stage.step_log();
+        let step = steps.begin(
+            None,
+            &[node],
+            format!("{node} was sent {}", counted(count, "write")),
+        );
+
+        let answer = self.clients.write(node, count, deadline).await;
+        steps.end_with(
+            step,
+            answer.map(|()| "the last write was acknowledged".into()),
+        );
+        if self.cast.is_hindered(node) {
+            self.clients.give_up_flood(count);
+        }
+    }
+
     fn block(&mut self, means: Means, links: &Links) {
         let is_one_way = matches!(links, Links::From(_) | Links::To(_) | Links::OneWay(..));
         let rule = match means {
@@ -296,13 +321,6 @@ impl<'a> Player<'a> {
         let was_whole = self.cast.is_whole();
         self.cast.blocked = self.cast.links(links, &self.stage.props.links.0);
 
-        // New blocks come first, so that no message passes between two states.
-        let cluster = self.stage.cluster;
-        for link in &self.cast.blocked {
-            cluster
-                .links()
-                .want(self.stage.fault.id, *link, rule.clone());
-        }
         self.stage.wire(|from, to| {
             if self.cast.blocked.contains(&(from, to)) {
                 rule.clone()
@@ -327,7 +345,6 @@ impl<'a> Player<'a> {
 
     async fn control(&mut self, control: Control, roles: &Roles) -> Result<(), String> {
         let processes = self.stage.cluster.processes();
-        let id = self.stage.fault.id;
         let mut nodes = self.cast.nodes(roles);
         self.lost_leader = None;
 
@@ -339,21 +356,39 @@ impl<'a> Player<'a> {
             self.stage.kill_at_once(&nodes).await?;
         }
 
-        for node in nodes {
-            match control {
-                Control::Crash => {}
-                // A node may still end because of this fault, if the promises say so.
-                Control::Start | Control::Restart => processes.let_start(id, node)?,
-                Control::Pause => drop(processes.pause(id, node)?),
-                Control::Resume => processes.resume(id, node),
+        match control {
+            Control::Crash => {}
+            Control::Start | Control::Restart => self.start(&nodes)?,
+            Control::Pause => self.stage.pause(&nodes)?,
+            Control::Resume => {
+                self.stage.step_log().note_repair(&nodes, "resumed");
+                self.stage.resume(&nodes);
             }
+        }
 
+        for node in nodes {
             if processes.is_running(node) && !processes.is_paused(node) {
                 self.cast.stopped.remove(&node);
             } else {
                 self.cast.stopped.insert(node);
             }
         }
+        Ok(())
+    }
+
+    /// Starts those of these nodes that are down.
+    pub(super) fn start(&self, nodes: &[NodeId]) -> Result<(), String> {
+        let steps = self.stage.step_log();
+        steps.note_repair(nodes, "started");
+
+        for &node in nodes {
+            // A node may still end because of this fault, if the promises say so.
+            self.stage
+                .cluster
+                .processes()
+                .let_start(self.stage.fault.id, node)?;
+        }
+        steps.release(Harm::Kill, nodes);
         Ok(())
     }
 

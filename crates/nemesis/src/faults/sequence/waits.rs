@@ -22,6 +22,18 @@ const CORE_SHOWS: Duration = Duration::from_millis(150);
 
 impl Player<'_> {
     pub(super) async fn wait_for(&mut self, event: Event) {
+        let steps = self.stage.step_log();
+        let step = steps.begin(None, &[], format!("'{}' was pending", Step::Wait(event)));
+
+        if self.has_come(event).await {
+            steps.end(step);
+        } else {
+            steps.end_with(step, Err("the wait reached its time limit".into()));
+        }
+    }
+
+    /// Waits for an event. Returns false if the event does not come.
+    async fn has_come(&mut self, event: Event) -> bool {
         let deadline = Instant::now() + self.patience();
 
         // A failover that ends during another wait would seem as long as that wait.
@@ -33,14 +45,19 @@ impl Player<'_> {
             Event::Leader => self.has_leader(deadline).await,
             Event::Service => self.has_leader(deadline).await && self.serves(deadline).await,
             Event::CatchUp => self.has_caught_up(deadline).await,
-            Event::Time(time) => return tokio::time::sleep(time).await,
+            Event::Time(time) => {
+                tokio::time::sleep(time).await;
+                true
+            }
             Event::Message { number, from, to } => {
                 return self.wait_for_message(number, [from, to], deadline).await;
             }
         };
-        if !has_come && !self.comes_late(event).await && self.is_given {
+        let has_come = has_come || self.comes_late(event).await;
+        if !has_come && self.is_given {
             self.note_gap(format!("'{}' reached its time limit", Step::Wait(event)));
         }
+        has_come
     }
 
     /// Goes on waiting for an event that the database must reach by itself, because the next step could hide that the
@@ -185,9 +202,9 @@ impl Player<'_> {
         self.poll(deadline, are_level).await
     }
 
-    async fn wait_for_message(&mut self, number: u32, ends: [Role; 2], deadline: Instant) {
+    async fn wait_for_message(&mut self, number: u32, ends: [Role; 2], deadline: Instant) -> bool {
         let Some(watch) = &self.watch else {
-            return;
+            return false;
         };
         let [from, to] = ends;
 
@@ -195,7 +212,7 @@ impl Player<'_> {
         let counted = watch.counted();
         lock(self.played).messages = Some(counted);
 
-        if let Ok(link) = link {
+        if let Ok(link) = &link {
             self.cast.assign(from, NodeId(link.from));
             self.cast.assign(to, NodeId(link.to));
         } else {
@@ -205,5 +222,6 @@ impl Player<'_> {
                 "message {number} from {from} to {to} never came, only {counted}"
             ));
         }
+        link.is_ok()
     }
 }

@@ -176,10 +176,10 @@ word_enum! {
 }
 
 impl Form {
-    /// Returns the kind of a recorded sequence. `None` for other faults, and for a sequence without a measured effect.
+    /// Returns the kind of a recorded sequence. `None` for other faults, and for a sequence that was not played.
     pub fn of_injection(injection: &Injection) -> Option<Form> {
         let is_sequence = super::of(&injection.fault).directs_clients;
-        Form::named(&injection.shape).filter(|_| is_sequence && injection.effect.is_some())
+        Form::named(&injection.shape).filter(|_| is_sequence && injection.is_played())
     }
 }
 

@@ -34,6 +34,9 @@ pub struct Account {
     pub detection: Detection,
     /// The operations that contradict each other and the last ones on their key, in the order of their starts.
     pub operations: Vec<Operation>,
+    /// The acknowledged write that is lost. `None` for other failures, and if no operation of the proof is that write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_write: Option<Operation>,
     /// The last faults that began before the failure was certain, in the order of their starts.
     pub faults: Vec<Fault>,
     /// Number of faults before those.
@@ -254,8 +257,11 @@ pub enum Role {
 /// A fault, with the times at which it really acted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
-    /// Its name, such as `partition`.
+    /// Its name, such as `partition`. A step has the name of the plain fault that does the same.
     pub name: String,
+    /// Name of the sequence or the scenario, if it is one step of such a fault.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub part_of: Option<String>,
     /// A clause that can follow "while": `n1 was cut off from n2`.
     pub words: String,
     /// The nodes that it was aimed at.
@@ -283,6 +289,9 @@ pub struct PlayedSequence {
     /// True if the failure showed only after the end of this sequence, which was the last one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub had_ended: bool,
+    /// Number of its last steps that had not begun when the failure was certain.
+    #[serde(default)]
+    pub later_steps: usize,
 }
 
 /// A start or an end of a node.

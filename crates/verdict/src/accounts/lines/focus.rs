@@ -51,7 +51,7 @@ impl Focus {
                         .iter()
                         .any(|node| window.injection.targets.contains(node))
                 };
-                let windows = Window::all(&run.injections, u64::MAX);
+                let windows = Window::all(&run.in_force, u64::MAX);
                 let hit = windows
                     .iter()
                     .rfind(|window| window.from_ns <= at_ns && hits(window));

@@ -10,6 +10,7 @@ use crate::accounts::{Run, losses};
 use crate::metrics::fault_windows::Window;
 use records::faults::{self, Capability, DamagedFile, Facts, Family};
 use records::run::observation::{Harm, Observation};
+use stdx::word::Word as _;
 
 /// A fault with a measured effect.
 pub(super) struct Effect<'a> {
@@ -47,7 +48,7 @@ struct Loss<'a> {
 
 /// Returns those of the faults that had a measured effect.
 pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'a>> {
-    let mut records = records_by_fault(run);
+    let observed = observations_by_fault(run);
     let process_changes: Vec<(u64, &str, bool)> = run
         .observations
         .iter()
@@ -58,7 +59,8 @@ pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'
     for window in windows {
         let injection = window.injection;
         let facts = faults::of(&injection.fault);
-        let mut records = records.remove(&injection.id).unwrap_or_default();
+        let own = observed.get(&injection.id).map_or(&[][..], Vec::as_slice);
+        let mut records = Records::of(window, own);
         records.corrupted = corrupted_files(run, window, &records.harms);
 
         // The heal measures the effect. A scenario that misses its goal has none, but its steps have acted.
@@ -96,39 +98,66 @@ pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'
     effects
 }
 
-fn records_by_fault(run: &Run) -> BTreeMap<u64, Records<'_>> {
-    let mut all: BTreeMap<u64, Records<'_>> = BTreeMap::new();
+fn observations_by_fault(run: &Run) -> BTreeMap<u64, Vec<&Observation>> {
+    let mut all: BTreeMap<u64, Vec<&Observation>> = BTreeMap::new();
 
     for observation in &run.observations {
-        match observation {
-            Observation::Harm {
-                fault,
-                harm,
-                node: Some(node),
-                ..
-            } => all.entry(*fault).or_default().harms.push((node, *harm)),
-            Observation::Block {
-                fault,
-                node,
-                receiver: Some(receiver),
-                ..
-            } => {
-                all.entry(*fault).or_default().cuts.insert([node, receiver]);
-            }
-            Observation::PowerLoss {
-                fault,
-                time_ns,
-                node,
-                lost,
-            } if !lost.is_empty() => all.entry(*fault).or_default().losses.push(Loss {
-                at_ns: *time_ns,
-                node,
-                lost,
-            }),
-            _ => {}
+        if let Observation::Harm { fault, .. }
+        | Observation::Block { fault, .. }
+        | Observation::PowerLoss { fault, .. } = observation
+        {
+            all.entry(*fault).or_default().push(observation);
         }
     }
     all
+}
+
+impl<'a> Records<'a> {
+    /// Collects the observations of a fault. A step gets those of its sequence that have its kind and its time.
+    fn of(window: &Window<'_>, observations: &[&'a Observation]) -> Records<'a> {
+        let injection = window.injection;
+        let is_own = |harm: Harm, time_ns: u64| {
+            injection.part_of.is_none()
+                || injection.fault == harm.word() && window.meets(time_ns, time_ns)
+        };
+
+        let mut records = Records::default();
+        for observation in observations {
+            match observation {
+                Observation::Harm {
+                    time_ns,
+                    harm,
+                    node: Some(node),
+                    ..
+                } if is_own(*harm, *time_ns) => {
+                    records.harms.push((node, *harm));
+                }
+                Observation::Block {
+                    time_ns,
+                    node,
+                    receiver: Some(receiver),
+                    is_blocked: true,
+                    ..
+                } if is_own(Harm::Partition, *time_ns) => {
+                    records.cuts.insert([node, receiver]);
+                }
+                Observation::PowerLoss {
+                    time_ns,
+                    node,
+                    lost,
+                    ..
+                } if !lost.is_empty() && is_own(Harm::Kill, *time_ns) => {
+                    records.losses.push(Loss {
+                        at_ns: *time_ns,
+                        node,
+                        lost,
+                    });
+                }
+                _ => {}
+            }
+        }
+        records
+    }
 }
 
 /// Returns the files that a fault has corrupted. Such a fault first kills the node.
@@ -165,7 +194,7 @@ fn reached_nodes<'a>(window: &Window<'a>, facts: &Facts, records: &Records<'a>) 
         .map(|(node, _)| *node)
         .collect();
 
-    if harmed.is_empty() {
+    if harmed.is_empty() || window.injection.part_of.is_some() {
         targets.iter().map(String::as_str).collect()
     } else {
         harmed

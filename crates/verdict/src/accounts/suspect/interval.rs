@@ -6,6 +6,7 @@
 //! | replicas that disagree | the earlier of the writes that they show, or else the start of the run | the final reads | those of the reads and the writes, the leaders, and other services |
 //! | crash | the node last served a client, or answered at least 2 s after a restart | the crash | that node |
 //! | silent node | the same | its error in the log, or 10 s of silence without a fault | that node |
+//! | status that breaks an invariant | the last status that another node had confirmed, or that it contradicts | that status | the node that is wrong and the leaders, or else all |
 //! | lagging cluster, assertion | the start of the run | the failure | all |
 //! | command | its last call that passed | the failed call | all |
 //! | outage | its start | its end | all |
@@ -144,7 +145,7 @@ impl<'a> Intervals<'a> {
                     }
                     // An outage begins with its last answer.
                     None if at_ns < certain_ns => Interval::of_cluster(at_ns, certain_ns),
-                    None => Interval::of_cluster(0, certain_ns),
+                    None => Interval::of_cluster(detection.right_ns.unwrap_or(0), certain_ns),
                 };
                 Some(self.with_data_nodes(interval))
             }

@@ -5,11 +5,12 @@ use sandbox_types::links::LinkBackend;
 use crate::checks::faults::why_no_effect;
 use console::counts::counted;
 use records::faults::Capability;
-use records::faults::sequence::Sequence;
+use records::faults::sequence::{Form, STEPS, Sequence};
 use records::faults::{SERVICE, find};
 use records::plan::Plan;
 use records::result::obligations::{Obligation, Shortfall, Subject};
 use records::run::injection::Injection;
+use stdx::word::Word as _;
 
 /// Fault that must have an effect. One that names a service needs an effect there.
 #[derive(PartialEq, Eq)]
@@ -61,15 +62,22 @@ impl Demand<'_> {
         }
 
         let mut there = tries.iter().filter(|tried| self.is_place_of(tried, plan));
-        if let Some(effect) = there.find_map(|tried| tried.effect.as_ref()) {
-            return subject.met(effect);
+        if let Some(played) = there.find(|tried| tried.is_played()) {
+            return subject.met(played.effect.clone().unwrap_or_default());
         }
 
         let mut reason = self.name();
         if let Some(why) = tries.iter().copied().find_map(why_no_effect) {
             reason += &format!(" ({why})");
         }
-        reason += " never had a measured effect";
+        let has_acted = tries
+            .iter()
+            .any(|tried| tried.effect.is_some() && !tried.is_played());
+        reason += if has_acted {
+            " was never played as written"
+        } else {
+            " never had a measured effect"
+        };
 
         // An error has its own advice.
         if tries
@@ -113,31 +121,54 @@ impl Demand<'_> {
     }
 }
 
-/// Names a sequence of a schedule that never had an effect, although another sequence had one. Each is a test of its own.
+/// Names a given sequence of which a copy was not played. A copy that misses its event may have met the very bug that the
+/// sequence tests.
 fn unplayed_sequence(plan: &Plan, tries: &[&Injection]) -> Option<String> {
-    let effective = tries.iter().filter(|tried| tried.effect.is_some());
-    let played = Vec::from_iter(effective.filter_map(|tried| Sequence::of_injection(tried)));
-    if played.is_empty() {
+    if !plan.stimulus.plays_sequences() {
         return None;
     }
 
-    // A replay also has the generated sequences that had no effect in the first run.
-    let written = plan
-        .stimulus
-        .schedule
-        .iter()
-        .filter(|entry| entry.drawn.is_none());
-    let mut sequences = written.filter_map(|entry| Sequence::of_spec(&entry.spec));
-    let unplayed = sequences.find(|sequence| !played.contains(sequence))?;
+    // A replay also has the generated sequences that were not played in the first run.
+    let given = Vec::from_iter(
+        tries
+            .iter()
+            .filter(|tried| tried.shape == Form::Given.word()),
+    );
+    if let Some(unplayed) = given.iter().find(|tried| !tried.is_played()) {
+        let why = why_no_effect(unplayed).map_or(String::new(), |why| format!(" ({why})"));
+        let sequence = Sequence::of_injection(unplayed)?;
 
-    let mut own_tries = tries
-        .iter()
-        .filter(|tried| Sequence::of_injection(tried).as_ref() == Some(&unplayed));
-    let why = own_tries.find_map(|tried| why_no_effect(tried));
-    let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
-    Some(format!(
-        "the sequence \"{unplayed}\" never had a measured effect{why}"
-    ))
+        // The caller has advice for a run in which no sequence has a step that is a fault.
+        if unplayed.failure.is_none() {
+            let has_other = given.iter().any(|tried| tried.is_played());
+            return has_other
+                .then(|| format!("the sequence \"{sequence}\" never had a measured effect{why}"));
+        }
+
+        let steps = &unplayed.parameters[STEPS];
+        let copies = given
+            .iter()
+            .filter(|tried| tried.parameters[STEPS] == *steps);
+        let share = match copies.clone().count() {
+            1 => String::new(),
+            all => format!(
+                " in {} of {all} tries",
+                copies.filter(|tried| !tried.is_played()).count()
+            ),
+        };
+        return Some(format!(
+            "the sequence \"{sequence}\" was not played as written{share}{why}"
+        ));
+    }
+
+    let planned = plan.stimulus.schedule.len();
+    (tries.len() < planned).then(|| {
+        format!(
+            "the run ended after {} of {}",
+            tries.len(),
+            counted(planned, "sequence")
+        )
+    })
 }
 
 const NO_FAULT: &str = "too little was done to say anything: no fault acted before the run ended.";

@@ -12,6 +12,7 @@ use checker::history::MISMATCH;
 use checker::{History, Operation, Outcome};
 use serde_json::Value;
 use workloads::NO_LEASE;
+use workloads::allowances::{Allowances, When};
 
 use super::{load, service};
 use console::counts::counted;
@@ -31,6 +32,8 @@ const ENOUGH_TRIES: usize = 3;
 const LAST_TRIES: usize = 30;
 /// With so many separate faults, one slow recovery no longer explains that nothing worked between them.
 const MANY_FAULTS: usize = 3;
+/// Least share of the successful reads, and of the successful writes, that must lie outside all failover windows.
+const LEAST_SHARE_OUTSIDE: f64 = 0.2;
 
 /// What an operation does to the data. A transaction can do both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -276,6 +279,41 @@ pub(super) fn met_faults(
     ))
 }
 
+/// Answers whether a promise with `at-failover` has left enough operations that no failover excuses.
+pub(super) fn outside_failovers(history: &History, allowances: &Allowances) -> Obligation {
+    let columns = history.columns();
+    let subject = Subject::OutsideFailovers;
+    let mut clauses = Vec::new();
+
+    for access in [Access::Write, Access::Read] {
+        let mut all: u64 = 0;
+        let mut outside: u64 = 0;
+        for operation in of_main_phase(history) {
+            if let Some(end) = operation.complete()
+                && operation.outcome == Outcome::Ok
+                && access.is_done_by(history, operation)
+            {
+                let period_ns = columns.time_ns(operation.invoke())..=columns.time_ns(end);
+                all += 1;
+                outside += u64::from(!allowances.allows(When::AtFailover, period_ns));
+            }
+        }
+
+        let clause = format!(
+            "{outside} of {} lay outside the failover windows",
+            counted(all, &format!("successful {}", access.word()))
+        );
+        if (outside as f64) < all as f64 * LEAST_SHARE_OUTSIDE {
+            let reason = format!(
+                "only {clause}, in which [promises] allows anomalies: give the run more --time, or leave more time between the faults"
+            );
+            return subject.unmet(Shortfall::Chance, reason);
+        }
+        clauses.push(clause);
+    }
+    subject.met(clauses.join("; "))
+}
+
 /// Returns when the heals of the faults with an effect began, in order. Faults that overlap count as one.
 fn heals_of_separate_faults(injections: &[Injection]) -> Vec<u64> {
     let acted = injections.iter().filter(|fault| fault.effect.is_some());
@@ -357,6 +395,29 @@ mod tests {
             }));
             assert_eq!(Coverage::of_kinds(&history).obligations, [], "seed {seed}");
         }
+    }
+
+    #[test]
+    fn failover_windows_must_leave_a_fifth_of_the_reads_and_of_the_writes() {
+        let is_met = |window: Range<u64>, reads_until: u64| {
+            let history = history((0..100).map(|at| {
+                let verb = if at % 2 == 0 && at < reads_until {
+                    "read"
+                } else {
+                    "write"
+                };
+                (verb, json!(at), None)
+            }));
+            let allowances = Allowances {
+                failovers: vec![window],
+                ..Allowances::default()
+            };
+            outside_failovers(&history, &allowances).unmet().is_none()
+        };
+
+        assert!(is_met(0..80, 100));
+        assert!(!is_met(0..82, 100));
+        assert!(!is_met(0..50, 50));
     }
 
     #[test]

@@ -102,6 +102,9 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     answers.extend(commands::answers(input));
     answers.extend(load::of_entry_point(input));
     answers.extend(load::met_faults(input));
+    if run.plan.has_clients() && run.plan.promised().depend_on_failovers() {
+        answers.push(kinds::outside_failovers(&run.history, input.allowances));
+    }
     answers
 }
 
@@ -277,6 +280,8 @@ fn attribute(obligations: &mut [Obligation], plan: &Plan, cause: Shortfall) {
     for Obligation { subject, answer } in obligations {
         let needs_recovery = match subject {
             Subject::LoadMetFaults | Subject::FinalReads | Subject::Calls => true,
+            Subject::Effect(_) => plan.stimulus.plays_sequences(),
+            Subject::OutsideFailovers => true,
             Subject::Command(name) => Prefix::of(name).is_some_and(Prefix::is_last),
             Subject::Check(name) => {
                 plan.contract.checks.contains(name) || catalogue::needs_recovery(name)

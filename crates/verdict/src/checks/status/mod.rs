@@ -120,6 +120,9 @@ fn failure(rule: StatusRule, breach: &Breach<'_>) -> CheckFailure {
     }
 
     let name = format!("{rule}: {}", rule.violation());
-    CheckFailure::invariant(Class::Invariant, &name, &explanation)
-        .seen(Some(breach.sample.node.into()), Some(breach.sample.time_ns))
+    CheckFailure {
+        right_ns: breach.right_ns,
+        ..CheckFailure::invariant(Class::Invariant, &name, &explanation)
+            .seen(breach.node.map(String::from), Some(breach.sample.time_ns))
+    }
 }

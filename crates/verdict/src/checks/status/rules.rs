@@ -30,6 +30,10 @@ pub(super) struct Breach<'a> {
     pub(super) sample: Sample<'a>,
     /// The status that it contradicts, unless it contradicts itself.
     pub(super) earlier: Option<Sample<'a>>,
+    /// The node that is wrong. `None` if two nodes contradict each other, and no third node decides between them.
+    pub(super) node: Option<&'a str>,
+    /// The last time at which that node, or else both, were known to be right.
+    pub(super) right_ns: Option<u64>,
 }
 
 /// Tests one rule on the samples of the group `nodes`.
@@ -57,6 +61,10 @@ fn broken<'a>(what: String, earlier: Option<Sample<'a>>, sample: Sample<'a>) -> 
         what,
         sample,
         earlier,
+        node: Some(sample.node),
+        right_ns: earlier
+            .filter(|earlier| earlier.node == sample.node)
+            .map(|earlier| earlier.time_ns),
     })
 }
 
@@ -167,7 +175,10 @@ fn agree<'a, V: Copy + Eq>(
                 sample.node,
                 words(value)
             );
-            return broken(what, Some(earlier), sample);
+            if earlier.node == sample.node {
+                return broken(what, Some(earlier), sample);
+            }
+            return Outcome::Broken(disagreement(what, [earlier, sample], samples, value_of));
         }
 
         if seen
@@ -181,6 +192,62 @@ fn agree<'a, V: Copy + Eq>(
         }
     }
     outcome
+}
+
+/// Describes two nodes with different values at one applied index. The node that reported last need not be the wrong one.
+fn disagreement<'a, V: Copy + Eq>(
+    mut what: String,
+    [earlier, sample]: [Sample<'a>; 2],
+    samples: &[Sample<'a>],
+    value_of: fn(Sample<'a>) -> Option<V>,
+) -> Breach<'a> {
+    // For each applied index, the last report of each node.
+    let mut by_index: BTreeMap<u64, BTreeMap<&str, (V, u64)>> = BTreeMap::new();
+    for &other in samples.iter().filter(|other| other.status.applied > 0) {
+        if let Some(value) = value_of(other) {
+            by_index
+                .entry(other.status.applied)
+                .or_default()
+                .insert(other.node, (value, other.time_ns));
+        }
+    }
+
+    let applied = sample.status.applied;
+    let mut suspects = vec![earlier.node, sample.node];
+    let outvoted = Vec::from_iter(suspects.iter().copied().filter(|node| {
+        let mut later = by_index.range(applied..);
+        later.any(|(_, reports)| {
+            reports.values().any(|(value, _)| {
+                let voters = reports.values().filter(|(other, _)| other == value);
+                voters.count() > 1 && reports.get(node).is_some_and(|(own, _)| own != value)
+            })
+        })
+    }));
+    if let [node] = outvoted[..] {
+        what += &format!("; {node} disagrees with at least two other nodes");
+        suspects = outvoted;
+    }
+
+    // A report is right if another node has confirmed it.
+    let mut right_ns = u64::MAX;
+    for node in &suspects {
+        let confirmed = samples.iter().rfind(|own| {
+            let reports = by_index.get(&own.status.applied).into_iter().flatten();
+            let mut others = reports.filter(|(other, _)| *other != node);
+            own.node == *node
+                && own.time_ns < sample.time_ns
+                && others.any(|(_, (value, _))| Some(*value) == value_of(**own))
+        });
+        right_ns = right_ns.min(confirmed.map_or(0, |own| own.time_ns));
+    }
+
+    Breach {
+        what,
+        sample,
+        earlier: Some(earlier),
+        node: (suspects.len() == 1).then_some(suspects[0]),
+        right_ns: Some(right_ns),
+    }
 }
 
 /// Voters, outgoing voters and learners.

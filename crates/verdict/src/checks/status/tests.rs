@@ -87,6 +87,37 @@ fn a_node_may_go_back_only_where_it_may_have_restarted() {
 }
 
 #[test]
+fn a_third_node_decides_which_digest_is_wrong() {
+    let report = |node, at: u64, applied: u64, digest: &str| {
+        status(
+            node,
+            json!({"at": at, "applied": applied, "digest": digest}),
+        )
+    };
+    let mut observations = vec![
+        report("n1", 10, 1, "a"),
+        report("n2", 11, 1, "a"),
+        report("n2", 20, 2, "wrong"),
+        report("n1", 21, 2, "b"),
+    ];
+    let blame = |observations: &[Observation]| {
+        let nodes = ["n1", "n2", "n3"].map(String::from);
+        match rules::test(
+            StatusRule::SameState,
+            &samples::of(observations, &nodes),
+            &nodes,
+        ) {
+            Outcome::Broken(breach) => (breach.node.map(String::from), breach.right_ns),
+            _ => panic!("the digests differ"),
+        }
+    };
+    assert_eq!(blame(&observations), (None, Some(10)));
+
+    observations.push(report("n3", 22, 2, "b"));
+    assert_eq!(blame(&observations), (Some("n2".into()), Some(11)));
+}
+
+#[test]
 fn only_own_claims_within_a_group_make_two_leaders() {
     let leader = |node| status(node, json!({"role": "leader"}));
     let hearsay = status("n2", json!({"leader": "n2"}));

@@ -6,11 +6,13 @@ use std::path::Path;
 
 use super::in_place;
 use crate::failures::evidence::{Evidence, FailedRecovery, NodeFailure};
-use crate::failures::{CheckFailure, Class, Interval, Records, Symptom, scope, wording};
+use crate::failures::last_answers::LastAnswers;
+use crate::failures::{CheckFailure, Class, Interval, Records, Symptom, wording};
 use records::result::failure::LONGEST_LINE;
 use records::result::failure::keys::{obstacle_key, with_cause};
 use records::result::failure::wording::Host;
 use records::run::cause::{Cause, End, LogLine, Obstacle, Sign, Status, Unrecovered};
+use records::run::observation;
 
 impl CheckFailure {
     /// Describes why a node ended or did not recover. `None` if the node still runs, and has logged no error.
@@ -49,6 +51,7 @@ impl CheckFailure {
     pub(crate) fn failed_recovery(
         causes: &[Cause],
         summary: &str,
+        answers: &LastAnswers,
         run: Records<'_>,
     ) -> Vec<CheckFailure> {
         let explained = causes
@@ -65,23 +68,27 @@ impl CheckFailure {
         }
 
         for failure in &mut failures {
-            failure.date_recovery(causes, run);
+            failure.date_recovery(causes, answers, run);
         }
         failures
     }
 
     /// Lets a failed recovery begin at the last answer of a silent node. If all nodes answer, it begins at the last heal.
-    fn date_recovery(&mut self, causes: &[Cause], run: Records<'_>) {
+    fn date_recovery(&mut self, causes: &[Cause], answers: &LastAnswers, run: Records<'_>) {
         let failed = self.nodes.first();
         let all_silent = run.ending.map_or(&[][..], |ending| &ending.silent);
         let silent = failed
-            .filter(|node| all_silent.contains(node))
-            .or(all_silent.first());
+            .into_iter()
+            .chain(all_silent)
+            .find(|node| all_silent.contains(node) && answers.stayed_silent(node));
 
         let healed_ns = run.ending.map(|ending| ending.main_phase_ended_ns);
-        let given_up_ns = causes.iter().map(|cause| cause.time_ns).max();
+        // Without a cause, only the last probe shows until when Ordeal has waited.
+        let of_causes_ns = causes.iter().map(|cause| cause.time_ns).max();
+        let given_up_ns =
+            of_causes_ns.or_else(|| run.observations.last().map(observation::time_ns));
         self.time = Interval {
-            shown_ns: silent.map_or(healed_ns, |node| last_answer_ns(node, healed_ns, run)),
+            shown_ns: silent.map_or(healed_ns, |node| answers.last_ns(node)),
             certain_ns: given_up_ns.max(healed_ns),
         };
 
@@ -107,11 +114,6 @@ fn obstacles(run: Records<'_>) -> Vec<Obstacle> {
             error: None,
         }],
     }
-}
-
-fn last_answer_ns(node: &str, until_ns: Option<u64>, run: Records<'_>) -> Option<u64> {
-    let times_ns = scope::answers(node, run).map(|(time_ns, _)| time_ns);
-    times_ns.filter(|time_ns| Some(*time_ns) <= until_ns).max()
 }
 
 /// Returns the name of a node's failure: the line without its data, or else the exit status.

@@ -1,6 +1,7 @@
 //! Tests of which faults, clues and files count among the circumstances of a crash or a hang.
 
 use super::*;
+use crate::failures::last_answers::LastAnswers;
 use records::run::cause::Cause;
 use records::run::run_end::Clue;
 
@@ -103,7 +104,16 @@ impl Recorded {
         let cause: Cause = serde_json::from_value(cause).unwrap();
         let crash = Vec::from_iter(CheckFailure::of_node(&cause, run));
 
-        [crash, CheckFailure::failed_recovery(&[], "", run)].map(|failures| {
+        [
+            crash,
+            CheckFailure::failed_recovery(
+                &[],
+                "",
+                &LastAnswers::of(run, &checker::History::default()),
+                run,
+            ),
+        ]
+        .map(|failures| {
             let failure = crate::failures::events_so_far(failures, run).remove(0);
             let Circumstances {
                 faults,
@@ -143,6 +153,31 @@ fn a_fault_counts_if_it_came_before_and_reached_the_node() {
             "{fault} of {nodes:?} at {second} under {leader}"
         );
     }
+}
+
+#[test]
+fn a_step_of_a_sequence_counts_only_if_it_came_before() {
+    let mut recorded = Recorded::new("n3");
+    recorded.injections.push(Injection {
+        fault: "sequence".into(),
+        injected_ns: Some([10 * SECOND; 2]),
+        healed_ns: Some([50 * SECOND; 2]),
+        effect: Some("some".into()),
+        acts_as: ["partition", "pause", "compact"].map(String::from).into(),
+        ..Injection::default()
+    });
+    for (number, name, second) in [(1, "partition", 10), (2, "pause", 40)] {
+        let time_ns = second * SECOND;
+        recorded.observe(json!({
+            "kind": "step", "fault": 0, "number": number, "acts_as": name, "nodes": ["n1"],
+            "time_ns": time_ns, "until_ns": time_ns + SECOND, "effect": "some",
+        }));
+        recorded.observe(
+            json!({ "kind": "harm", "time_ns": time_ns, "fault": 0, "node": "n1", "harm": name }),
+        );
+    }
+
+    assert_eq!(recorded.circumstances(), ["partition sequence"; 2]);
 }
 
 #[test]

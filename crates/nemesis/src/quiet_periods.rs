@@ -1,0 +1,224 @@
+//! Leaves quiet periods between the faults if a promise allows anomalies at a failover.
+//!
+//! Such a promise excuses the time of the faults around a failover, and a margin on both sides. Faults at the usual pace
+//! would merge those windows into one, and the run would test nothing. So a run is divided into rounds, and the faults with
+//! their margins may take only a share of each round. A fault that overruns its round shortens the next round's faults.
+
+use std::time::{Duration, Instant};
+
+use tokio::sync::watch;
+
+use crate::faults::Settings;
+use crate::{Nemesis, sleep};
+use records::plan::Plan;
+use stdx::sync::lock;
+
+/// Share of the time that faults and their margins may take. A failover can outlast its fault, so this is less than half.
+const DISTURBED_SHARE: f64 = 0.4;
+/// Time that the faults of one round get, with their two margins, counted in margins.
+const ROUND_IN_MARGINS: f64 = 5.0;
+/// Share of quiet time up to which clients go on after the last fault. The verdict demands less.
+const QUIET_SHARE: f64 = 1.0 / 3.0;
+/// Longest time for which clients go on after the margin of the last fault.
+const LONGEST_TAIL: Duration = Duration::from_secs(30);
+/// Number of tries in which a fault that still needs its effect waits for no quiet period.
+const FREE_TRIES: usize = 2;
+/// Time between two looks at the account during a quiet period.
+const LOOK: Duration = Duration::from_millis(100);
+
+/// The wait of a fault for the end of a quiet period.
+pub(super) enum Wait {
+    None,
+    Ended,
+    OutOfTime,
+}
+
+impl Nemesis {
+    /// Returns true if the clients should go on after the last fault, because too little of the run was quiet.
+    pub fn needs_quiet_tail(&self) -> bool {
+        let periods = self.quiet_periods.as_ref();
+        periods.is_some_and(|periods| lock(periods).needs_tail(Instant::now()))
+    }
+
+    /// Waits until a drawn fault may begin. A schedule keeps its times.
+    pub(super) async fn wait_for_round(
+        &self,
+        settings: &Settings,
+        lasts: Duration,
+        until: Instant,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Wait {
+        let Some(periods) = self.quiet_periods.as_ref().filter(|_| !self.is_scheduled) else {
+            return Wait::None;
+        };
+
+        // The planned time of a scenario is only a limit.
+        let lasts = if settings.fault.is_scenario {
+            self.limits.failover()
+        } else {
+            lasts
+        };
+        if self.needs_effect(settings.name()) || lock(periods).admits(Instant::now(), lasts) {
+            return Wait::None;
+        }
+
+        // Between sequences, no client would otherwise use the quiet period.
+        let directs_clients = settings.fault.directs_clients;
+        if directs_clients {
+            self.cluster.set_quiet(false);
+        }
+        let mut is_in_time = true;
+        while is_in_time && !lock(periods).admits(Instant::now(), lasts) {
+            is_in_time = sleep(LOOK, until.min(self.faults_end), stop).await;
+        }
+        if directs_clients {
+            self.cluster.set_quiet(true);
+        }
+
+        if is_in_time {
+            Wait::Ended
+        } else {
+            Wait::OutOfTime
+        }
+    }
+
+    /// Returns true if no fault with this name has had an effect yet, and a further try is due.
+    fn needs_effect(&self, name: &str) -> bool {
+        let done = lock(&self.done);
+        let tries = Vec::from_iter(done.iter().filter(|tried| tried.fault == name));
+        tries.len() < FREE_TRIES && !tries.iter().any(|tried| tried.is_played())
+    }
+}
+
+/// The account of a run's disturbed time. Its times count from the beginning of the faults.
+pub(super) struct QuietPeriods {
+    began: Instant,
+    margin: Duration,
+    round: Duration,
+    /// Total time of the faults so far, with their margins.
+    disturbed: Duration,
+    /// End of the last margin.
+    disturbed_until: Duration,
+    has_active_fault: bool,
+}
+
+impl QuietPeriods {
+    /// Returns `None` unless a failover would excuse something.
+    pub(super) fn of(plan: &Plan, began: Instant) -> Option<QuietPeriods> {
+        let promises = plan.promised();
+        let can_fail_over = plan
+            .layout()
+            .groups()
+            .iter()
+            .any(|group| group.nodes.len() > 1);
+
+        (promises.depend_on_failovers() && can_fail_over && plan.has_clients())
+            .then(|| QuietPeriods::new(began, plan.stimulus.time, promises.margin()))
+    }
+
+    fn new(began: Instant, time: Duration, margin: Duration) -> QuietPeriods {
+        let allowed = time.mul_f64(DISTURBED_SHARE);
+        let rounds = allowed.div_duration_f64(margin.mul_f64(ROUND_IN_MARGINS));
+
+        QuietPeriods {
+            began,
+            margin,
+            round: time / (rounds as u32).max(1),
+            disturbed: Duration::ZERO,
+            disturbed_until: Duration::ZERO,
+            has_active_fault: false,
+        }
+    }
+
+    /// Notes that a fault has begun or ended, and whether any fault is active from now on.
+    pub(super) fn note(&mut self, now: Instant, has_active_fault: bool) {
+        let now = now - self.began;
+        self.disturbed = self.disturbed_after(now, Duration::ZERO);
+        self.disturbed_until = now + self.margin;
+        self.has_active_fault = has_active_fault;
+    }
+
+    /// Returns true if a fault of this length may begin now.
+    pub(super) fn admits(&self, now: Instant, lasts: Duration) -> bool {
+        let now = now - self.began;
+        let rounds = now.div_duration_f64(self.round).floor() + 1.0;
+        let allowed_s = self.round.as_secs_f64() * rounds * DISTURBED_SHARE;
+
+        self.disturbed_after(now, lasts).as_secs_f64() <= allowed_s
+    }
+
+    /// Returns true if the clients should go on after the last fault, as after a schedule or a short episode.
+    pub(super) fn needs_tail(&self, now: Instant) -> bool {
+        let now = now - self.began;
+        let quiet = now.max(self.disturbed_until).saturating_sub(self.disturbed);
+
+        quiet < now.mul_f64(QUIET_SHARE) && now < self.disturbed_until + LONGEST_TAIL
+    }
+
+    /// Returns the disturbed time that the run would have after a further fault from `now` on.
+    fn disturbed_after(&self, now: Duration, lasts: Duration) -> Duration {
+        let from = if self.has_active_fault {
+            self.disturbed_until
+        } else {
+            now.saturating_sub(self.margin).max(self.disturbed_until)
+        };
+        self.disturbed + (now + lasts + self.margin).saturating_sub(from)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
+    use super::*;
+
+    #[test]
+    fn faults_and_their_margins_leave_most_of_a_run_quiet() {
+        for seed in 0..200 {
+            let rng = &mut StdRng::seed_from_u64(seed);
+            let time_s: u64 = rng.random_range(30..600);
+            let margin_s: u64 = rng.random_range(1..=5);
+            let began = Instant::now();
+            let at = |second| began + Duration::from_secs(second);
+            let mut periods = QuietPeriods::new(
+                began,
+                Duration::from_secs(time_s),
+                Duration::from_secs(margin_s),
+            );
+
+            // The oracle marks each second that a fault or a margin touches.
+            let mut is_disturbed = vec![false; 2 * time_s as usize];
+            let mut second = 0;
+            while second < time_s {
+                let lasts_s = rng.random_range(1..=3);
+                if periods.admits(at(second), Duration::from_secs(lasts_s)) {
+                    periods.note(at(second), true);
+                    periods.note(at(second + lasts_s), false);
+                    let from = second.saturating_sub(margin_s) as usize;
+                    is_disturbed[from..(second + lasts_s + margin_s) as usize].fill(true);
+                    second += lasts_s;
+                }
+                second += 1;
+            }
+
+            let disturbed_s = is_disturbed.iter().filter(|it| **it).count() as u64;
+            assert_eq!(periods.disturbed.as_secs(), disturbed_s, "seed {seed}");
+            let share = disturbed_s as f64 / time_s as f64;
+            assert!((0.25..=0.41).contains(&share), "seed {seed}: {share}");
+            assert!(!periods.needs_tail(at(time_s)), "seed {seed}");
+        }
+    }
+
+    #[test]
+    fn clients_go_on_after_a_schedule_without_quiet_periods() {
+        let began = Instant::now();
+        let at = |second| began + Duration::from_secs(second);
+        let mut periods = QuietPeriods::new(began, Duration::from_secs(10), Duration::from_secs(3));
+        periods.note(at(1), true);
+        periods.note(at(9), false);
+
+        assert!(periods.needs_tail(at(10)) && periods.needs_tail(at(17)));
+        assert!(!periods.needs_tail(at(19)));
+    }
+}
