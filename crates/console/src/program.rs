@@ -51,7 +51,13 @@ pub fn quoted(word: &OsStr) -> String {
 
 /// Quotes a word for a script that any `sh` can run. Debian's does not know the `$'…'` that keeps a printed command on one line.
 pub fn quoted_for_sh(word: &OsStr) -> String {
-    shell_words::quote(&word.to_string_lossy()).into()
+    let word = word.to_string_lossy();
+    let quoted = shell_words::quote(&word);
+    // That crate leaves braces alone, but bash expands them even if it runs as `sh`.
+    if quoted == word && word.contains('{') {
+        return format!("'{word}'");
+    }
+    quoted.into()
 }
 
 /// Quotes a path of a printed command, even if it needs no quotes.
@@ -64,6 +70,26 @@ mod tests {
     use super::*;
     use std::os::unix::ffi::OsStrExt as _;
     use std::process::Command;
+
+    #[test]
+    fn a_word_for_sh_stays_one_word_in_bash_too() {
+        for word in [
+            "tags{red,blue}",
+            "{1..3}",
+            "it's {a,b}",
+            "~",
+            "~root",
+            "a!b",
+            "*",
+            "",
+        ] {
+            let script = format!("printf '<%s>' {}", quoted_for_sh(word.as_ref()));
+            for shell in ["sh", "bash"] {
+                let output = Command::new(shell).args(["-c", &script]).output().unwrap();
+                assert_eq!(output.stdout, format!("<{word}>").as_bytes(), "{shell}");
+            }
+        }
+    }
 
     #[test]
     fn a_shell_reads_back_what_was_quoted() {
