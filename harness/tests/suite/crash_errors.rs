@@ -6,7 +6,7 @@ const COMMAND: &str = "crash --seed 1 --setup ./create --check ./verify -- ./loa
 
 /// A log of three records. `BUG` is replaced by the name of a bug.
 const STORE: &str = r#"#!/usr/bin/python3 -S
-import os, sys
+import os, sys, time
 bug, padding = "BUG", b" " + b"x" * 3000
 
 if sys.argv[0].endswith("load"):
@@ -18,6 +18,7 @@ if sys.argv[0].endswith("load"):
         try:
             os.fsync(log)
         except OSError:
+            time.sleep(600 * (bug == "hangs after a failed sync"))
             if bug != "repeats a failed sync":
                 raise
             os.fsync(log)
@@ -65,6 +66,14 @@ fn live_a_repeated_sync_fails_only_with_errors() {
 
     let said = ["a failed fsync was ignored", "a record is lost"];
     suite.harness(&with_errors(), 1, &said);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_program_that_is_killed_after_its_error_is_not_valid() {
+    let flags = with_errors().replace("--errors", "--errors --time 3");
+    let said = ["failed with EIO, and the program hung and was killed"];
+    store("hangs after a failed sync").harness(&flags, 2, &said);
 }
 
 #[test]

@@ -50,6 +50,18 @@ fn live_the_program_gets_standard_input_and_the_variables_that_choose_code() {
     suite.write("lib/store", "save() { echo $1 >>log; echo $1; }", 0o644);
     suite.write("items", "1\n2\n", 0o644);
 
+    let late_pipe = format!(
+        "(sleep 1.5; cat items) | '{HARNESS}' {}",
+        with("--repeat 2")
+    );
+    let output = Command::new("sh")
+        .args(["-c", &late_pipe])
+        .current_dir(suite.path(""))
+        .env("PERL5LIB", "lib")
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+
     for flags in [CHECK.into(), with("--repeat 2")] {
         let output = Command::new(HARNESS)
             .args(flags.split(' '))
@@ -71,7 +83,7 @@ fn live_a_test_that_proves_nothing_is_unknown_and_says_what_to_change() {
     lenient.harness(DUMP, 2, &["the dump stays the same"]);
     lenient.harness(&with("--lenient"), 0, &[]);
 
-    let buffered = "seq 3 >log; sync log; seq 3";
+    let buffered = "seq 3 >log; sync log; cat log";
     scripts(buffered, VERIFY).harness(CHECK, 2, &["waited in a buffer"]);
     scripts(&format!("{UNSAFE} >&2"), VERIFY).harness(CHECK, 2, &["only to standard error"]);
 
@@ -87,6 +99,29 @@ fn live_a_test_that_proves_nothing_is_unknown_and_says_what_to_change() {
         &format!("sleep 1; {VERIFY}"),
     );
     slow.harness(&with("--time 5 --jobs 1"), 2, &["the time was over before"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_line_counts_when_it_is_printed_or_its_time_is_not_trusted() {
+    let perl = r#"perl -e 'open L, ">>log"; syswrite L, "1\n"; print "1\n"; L->sync'"#;
+    scripts(perl, VERIFY).harness(CHECK, 1, &["1 is lost"]);
+    scripts(&format!("{perl} | cat"), VERIFY).harness(
+        &with("--crash-model process"),
+        2,
+        &["through a pipe"],
+    );
+
+    let only_numbers = VERIFY.replace("grep", "[ $n = done ] || grep");
+    let on_error = "echo 1 >>log; echo 1 >&2; sync log; echo done";
+    scripts(on_error, &only_numbers).harness(CHECK, 2, &["only to standard error"]);
+
+    let save = "save() { echo $1 >next; sync next; mv next log; sync .; }";
+    let late = format!("{save}; save 1; save 2; echo 1; echo 2; save 3; echo 3");
+    let at_most_one_more =
+        r#"n=$(( $(cat log) + 0 - $(wc -l <"$ORDEAL_OUTPUT") )); [ $n = 0 -o $n = 1 ]"#;
+    scripts(&late, at_most_one_more).harness(CHECK, 2, &["that the program printed later"]);
+    scripts(&late, "cat log").harness(DUMP, 2, &[r#"printed "2" without"#]);
 }
 
 #[test]
@@ -183,6 +218,9 @@ fn live_a_flaky_check_gets_no_cause_and_a_kill_comes_first() {
 #[test]
 #[ignore = "a live run"]
 fn live_a_check_that_cannot_be_started_is_a_usage_error() {
+    let endless = scripts(SAFE, "yes");
+    endless.harness(DUMP, 64, &["more than 64 MiB"]);
+
     let suite = scripts(SAFE, "python3 ./missing.py");
     suite.harness(
         "crash --check ./verfy -- ./load",
@@ -201,8 +239,21 @@ fn live_a_check_that_cannot_be_started_is_a_usage_error() {
 #[test]
 #[ignore = "a live run"]
 fn live_a_dump_cannot_make_its_own_losses_legal() {
-    let saves_at_exit = ": >lock; echo 1; echo 2; seq 2 >next; sync next; mv next log; sync .";
-    scripts(saves_at_exit, "cat log").harness(DUMP, 2, &["before their commits"]);
+    let save = "seq 2 >next; sync next; mv next log; sync .";
+    let saves_at_exit = scripts(&format!("echo 1; echo 2; {save}; echo done"), "cat log");
+    saves_at_exit.harness(
+        DUMP,
+        2,
+        &[r#"printed "1", "2" without"#, "--acknowledgements"],
+    );
+
+    let marking = |pattern| DUMP.replace("--dump", &format!("--acknowledgements {pattern} --dump"));
+    saves_at_exit.harness(&marking("^done$"), 0, &[]);
+    saves_at_exit.harness(
+        &marking("saved"),
+        2,
+        &["no line on standard output matches"],
+    );
 
     let empties_log = "grep -ax '[0-9]' log; : >log; sync log";
     scripts(SAFE, empties_log).harness(DUMP, 2, &["a second dump does not repeat"]);

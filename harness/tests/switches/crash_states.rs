@@ -76,6 +76,12 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
 }
 
 #[test]
+#[ignore = "a live run"]
+fn live_a_value_that_is_read_after_a_kill_must_survive_the_next_power_loss() {
+    run(store("serves-unsynced", "").path(), FLAGS).expect(1, &["after two simulated crashes"]);
+}
+
+#[test]
 fn the_flag_is_refused_where_no_copy_can_start() {
     let store = store("healthy", "");
 

@@ -143,7 +143,9 @@ impl Store {
         }
         File::create(mark(restarts))?;
         // This also saves a rename that a kill has left unsynced, before anybody reads it.
-        File::open(&data)?.sync_all()?;
+        if !is_on("serves-unsynced") {
+            File::open(&data)?.sync_all()?;
+        }
 
         if is_on("two-copies") {
             let whole = longer_copy();

@@ -219,6 +219,11 @@ impl<'a> DiskControl<'a> {
         disk.expect("a run with such a fault mounts disks")
     }
 
+    /// Returns the disk that has the output of the commands. `None` unless that output is recorded.
+    pub fn of_output(self) -> Option<&'a Disk> {
+        self.0.disks.work.as_ref()
+    }
+
     /// Returns true if the harness has mounted disks below the nodes.
     pub fn are_mounted(self) -> bool {
         !self.0.disks.of.is_empty()

@@ -27,7 +27,7 @@ use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::event::{Answer, Body, Mark, Position};
+use crate::event::{Body, Mark, Position, Reply};
 use crate::state::{Crashed, State};
 use crate::timeline::Timeline;
 use points::{Kind, Occasion, Point};
@@ -656,13 +656,17 @@ impl<T: Clone> Choice<T> {
         coverage
     }
 
-    /// Returns the power loss that discards all unsynced changes right after the last acknowledged write of a timeline. `None`
-    /// if there is no such write, or if the rules have no power losses.
-    pub fn power_loss_after_last_write(&mut self, timeline: &Timeline) -> Option<Crashed> {
+    /// Returns the power loss that discards all unsynced changes right after the last wanted reply of a timeline. `None` if
+    /// there is no such reply, or if the rules have no power losses.
+    pub fn power_loss_after_last(
+        &mut self,
+        timeline: &Timeline,
+        is_wanted: impl Fn(&Reply) -> bool,
+    ) -> Option<Crashed> {
         let mut events = timeline.events().rev();
-        let (event, _) = events.find(|(_, event)| {
-            matches!(&event.body, Body::Mark(Mark::Reply(reply)) if reply.answer == Answer::Write)
-        })?;
+        let (event, _) = events.find(
+            |(_, event)| matches!(&event.body, Body::Mark(Mark::Reply(reply)) if is_wanted(reply)),
+        )?;
         let point = Point {
             position: event + 1,
             event,

@@ -174,7 +174,7 @@ impl Search<'_> {
                 let step = match reply.answer {
                     Answer::Write => "reply to a write",
                     Answer::Delete => "reply to a delete",
-                    // The reads of a copy promise nothing to the next copy.
+                    // Most reads of a copy promise nothing new, so the caller chooses the few that do.
                     Answer::Read if !self.timeline.is_of_copy() => "reply to a read",
                     Answer::ContendedRead if !self.timeline.is_of_copy() => {
                         "reply to a read during a write of its key"

@@ -9,6 +9,7 @@ mod wrecks;
 
 use std::ffi::OsStr;
 use std::io;
+use std::ops::Range;
 
 use sandbox_types::disk::crash::{HOME, TEMPORARY};
 
@@ -22,22 +23,46 @@ pub use output::Printing;
 
 /// The moments at which a program has promised its files: its start, each printed line, and its end.
 #[derive(Debug)]
-pub struct Acknowledgements(Vec<Position>);
+pub struct Acknowledgements {
+    /// The position of each, with the part of the output that it has added.
+    moments: Vec<(Position, Range<usize>)>,
+    output: Vec<u8>,
+}
 
 impl Acknowledgements {
     /// Returns the number of the last one before a crash of the program. The start has the number 0.
     pub fn last_before(&self, state: &State) -> usize {
-        self.0[1..].partition_point(|at| *at <= state.position)
+        self.moments[1..].partition_point(|(at, _)| *at <= state.position)
     }
 
     /// Returns the number of the program's end.
     pub fn end(&self) -> usize {
-        self.0.len() - 1
+        self.moments.len() - 1
     }
 
     /// Returns the files that the program had at one of them.
     pub fn files_at(&self, number: usize, timeline: &Timeline) -> Crashed {
-        timeline.kill_at(self.0[number])
+        timeline.kill_at(self.moments[number].0)
+    }
+
+    /// Returns the text that the program has printed for one of them.
+    pub fn text(&self, number: usize) -> &[u8] {
+        &self.output[self.moments[number].1.clone()]
+    }
+
+    /// Returns all that the program has printed.
+    pub fn output(&self) -> &[u8] {
+        &self.output
+    }
+
+    /// Returns the output up to each line that follows one of them, even if several of those lines came at once.
+    pub fn later_outputs(&self, number: usize) -> impl Iterator<Item = &[u8]> {
+        let mut end = self.moments[number].1.end;
+        let lines = self.output[end..].split_inclusive(|byte| *byte == b'\n');
+        lines.map(move |line| {
+            end += line.len();
+            &self.output[..end]
+        })
     }
 }
 
@@ -60,19 +85,43 @@ impl Timeline {
         self.store().first.program_root.get().is_some()
     }
 
-    /// Returns the moments at which its program has promised its files.
-    pub fn acknowledgements(&self) -> Acknowledgements {
+    /// Returns the moments at which its program has promised its files. Only the lines that `is_marked` accepts are promises.
+    ///
+    /// # Errors
+    /// The recorded output cannot be read.
+    pub fn acknowledgements(
+        &self,
+        is_marked: impl Fn(&[u8]) -> bool,
+    ) -> io::Result<Acknowledgements> {
         // The program starts right after its shell has created the file for the output.
         let start = self.events().find(|(_, event)| self.is_output(event));
-        let mut positions = vec![start.map_or(0, |(position, _)| position + 1)];
-        for (position, event) in self.events() {
-            let is_write = matches!(self.change_at(position), Some(Change::Written { .. }));
-            if is_write && self.is_output(event) {
-                positions.push(position + 1);
+        let mut moments = vec![(start.map_or(0, |(position, _)| position + 1), 0..0)];
+        let mut output = Vec::new();
+
+        for (position, _) in self.events().filter(|(_, event)| self.is_output(event)) {
+            let Some(Change::Written {
+                file,
+                bytes,
+                source: Some(source),
+                ..
+            }) = self.change_at(position)
+            else {
+                continue;
+            };
+
+            let added = bytes.start as usize..bytes.end as usize;
+            output.resize(added.end, 0);
+            let text = &mut output[added.clone()];
+            self.store().read(*file, *source, bytes.start, text)?;
+
+            let text = text.strip_suffix(b"\n").unwrap_or(text);
+            if text.split(|byte| *byte == b'\n').any(&is_marked) {
+                moments.push((position + 1, added));
             }
         }
-        positions.push(self.positions().end);
-        Acknowledgements(positions)
+
+        moments.push((self.positions().end, output.len()..output.len()));
+        Ok(Acknowledgements { moments, output })
     }
 
     /// Returns the files before all its events.

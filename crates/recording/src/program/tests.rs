@@ -184,6 +184,25 @@ fn lines_that_have_waited_in_a_buffer_are_recognized() {
 }
 
 #[test]
+fn only_marked_lines_are_acknowledgements_and_a_later_output_grows_line_by_line() {
+    let mut program = Program::start();
+    for text in ["hello\n", "saved 1\n", "note\nsaved 2\n", "done\n"] {
+        program.log();
+        program.print(text.as_bytes());
+    }
+    let (timeline, ..) = program.finish();
+
+    let marked = timeline.acknowledgements(|line| line.starts_with(b"saved"));
+    let marked = marked.unwrap();
+    let texts = (0..=marked.end()).map(|number| str::from_utf8(marked.text(number)).unwrap());
+    assert!(texts.eq(["", "saved 1\n", "note\nsaved 2\n", ""]));
+
+    let later = marked.later_outputs(1).map(<[u8]>::len);
+    assert!(later.eq([19, 27, 32]));
+    assert_eq!(marked.later_outputs(marked.end()).count(), 0);
+}
+
+#[test]
 fn alternating_appends_keep_one_extent_for_many_writes() {
     let mut program = Program::start();
     for _ in 0..20_000 {

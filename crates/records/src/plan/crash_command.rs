@@ -18,6 +18,8 @@ pub struct CrashCommand {
     pub judging: Judging,
     /// True if the program runs again with an I/O error at each kind of call.
     pub has_errors: bool,
+    /// Regular expression for the printed lines that are acknowledgements. `None` if all lines are.
+    pub acknowledgements: Option<String>,
     pub program: String,
     pub arguments: Vec<String>,
 }
@@ -60,6 +62,10 @@ impl CrashCommand {
             ["--errors", rest @ ..] => (true, rest),
             rest => (false, rest),
         };
+        let (acknowledgements, rest) = match rest {
+            ["--acknowledgements", pattern, rest @ ..] => (Some(*pattern), rest),
+            rest => (None, rest),
+        };
         let (judging, rest) = match rest {
             ["--check", rest @ ..] => (Judging::ExitCode, rest),
             ["--lenient", "--check", rest @ ..] => (Judging::Lenient, rest),
@@ -74,6 +80,7 @@ impl CrashCommand {
             check: (*check).into(),
             judging,
             has_errors,
+            acknowledgements: acknowledgements.map(String::from),
             program: (*program).into(),
             arguments: arguments.iter().map(ToString::to_string).collect(),
         })
@@ -100,6 +107,9 @@ impl CrashCommand {
 
         if self.has_errors {
             flags += "--errors ";
+        }
+        if let Some(pattern) = &self.acknowledgements {
+            flags += &format!("--acknowledgements {} ", quoted_for_sh(pattern.as_ref()));
         }
 
         let check = quoted_for_sh(self.check.as_ref());
@@ -131,6 +141,7 @@ fn the_name_of_the_system_keeps_every_word() {
                 check: text.into(),
                 judging,
                 has_errors: judging != Judging::Dump,
+                acknowledgements: (judging == Judging::Dump).then(|| text.into()),
                 program: "./load".into(),
                 arguments: vec![text.into(), "100".into()],
             };

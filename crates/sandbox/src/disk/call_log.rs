@@ -25,6 +25,9 @@ const FIRST_CALLS: u8 = 3;
 /// New files that a tracer keeps in mind.
 const MOST_NEW_FILES: usize = 1000;
 
+/// The pattern with which a tracer gets the calls on all files.
+pub const ALL_FILES: &str = "**";
+
 /// Functions that made a call, the innermost first. They are known only after the call has returned.
 pub type Callers = Arc<OnceLock<Vec<StackFrame>>>;
 
@@ -115,7 +118,9 @@ impl Tracer {
 
     /// Begins to take the stack of a call that still waits for the disk. `None` if nobody needs it.
     pub(super) fn trace(&self, entry: &Entry) -> Option<Callers> {
-        let is_wanted = self.is_new(entry) || self.patterns.contains(&pattern(&entry.path));
+        let is_wanted = self.patterns == [ALL_FILES]
+            || self.is_new(entry)
+            || self.patterns.contains(&pattern(&entry.path));
 
         // A held call never returns, and the kernel's own writes have no thread.
         let has_thread = entry.outcome != Outcome::Held && entry.thread != 0;

@@ -72,7 +72,7 @@ use maps::Maps;
 use recorded::Recorded;
 use shared::Share;
 
-pub use call_log::{Callers, LoggedCall, Outcome, StackFrame, WHOLE_DISK};
+pub use call_log::{ALL_FILES, Callers, LoggedCall, Outcome, StackFrame, WHOLE_DISK};
 pub use disk_model::Severity as Loss;
 pub use lost::{Change, Lost, LostChange};
 pub use patterns::pattern;

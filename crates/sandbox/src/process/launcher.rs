@@ -27,7 +27,7 @@ use super::pidfd::PidFd;
 use super::{KILLED_WITHIN, descendants, late};
 use crate::disk::Syncs;
 use crate::isolation::{self, namespaces};
-use crate::seccomp::{self, Interceptor, PathWatch};
+use crate::seccomp::{self, Interceptor, PathWatch, Terminal};
 
 /// ID of the sandbox's first process.
 const ADOPTER: u32 = 1;
@@ -53,6 +53,8 @@ pub struct View {
     pub disk: Option<Syncs>,
     /// Watch that sees their paths, on the same condition.
     pub paths: Option<PathWatch>,
+    /// Canonical path of a file to which they flush each line of standard output, on the same condition.
+    pub terminal: Option<PathBuf>,
 }
 
 /// Starts commands that share a network, and see no other network.
@@ -93,6 +95,7 @@ impl Launcher {
         let mut interceptors: Vec<Arc<dyn Interceptor>> = Vec::new();
         interceptors.extend(view.disk.map(|disk| Arc::new(disk) as _));
         interceptors.extend(view.paths.map(|paths| Arc::new(paths) as _));
+        interceptors.extend(view.terminal.map(|file| Arc::new(Terminal::new(file)) as _));
         let has_filter = !interceptors.is_empty() && seccomp::problem().is_none();
         let install_filter = has_filter
             .then(|| seccomp::intercept_thread(interceptors))

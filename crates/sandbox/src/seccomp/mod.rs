@@ -9,6 +9,7 @@ mod filter;
 mod install;
 mod paths;
 mod syncs;
+mod terminal;
 
 use std::io;
 use std::os::fd::{AsFd as _, OwnedFd};
@@ -22,6 +23,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 pub(crate) use call::Call;
 pub(crate) use filter::{Condition, MARK, Pattern};
 pub use paths::{Access, PathWatch};
+pub(crate) use terminal::Terminal;
 
 /// Work that may block. It runs on a thread that has no other work and no child.
 pub(crate) type Job = Box<dyn FnOnce() + Send>;

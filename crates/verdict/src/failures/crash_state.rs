@@ -114,7 +114,7 @@ pub(super) fn add_crashes(failure: &mut Failure, own: &[&CheckFailure]) {
 }
 
 /// Returns true for a wrong output of `--dump`. All have one key, so only their files distinguish two bugs.
-pub(crate) fn is_wrong_dump(symptom: &Symptom) -> bool {
+pub fn is_wrong_dump(symptom: &Symptom) -> bool {
     symptom.key.contains(records::run::calls::WRONG_DATA)
 }
 

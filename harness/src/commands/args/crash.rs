@@ -40,7 +40,14 @@ const OF_RUN: &[&str] = &[
     "verbose",
 ];
 /// Its own flags.
-const OWN: [&str; 5] = ["setup", "dump", "check", "lenient", "errors"];
+const OWN: [&str; 6] = [
+    "setup",
+    "dump",
+    "acknowledgements",
+    "check",
+    "lenient",
+    "errors",
+];
 /// The default of `--time`.
 const USUAL_TIME: Duration = Duration::from_secs(60);
 /// Longest text of all commands together. A shell gets each command as one argument, whose length Linux limits.
@@ -68,6 +75,14 @@ pub struct CrashArgs {
     /// before that crash, or at the next line.
     #[arg(long, value_name = "COMMAND", conflicts_with_all = ["replay", "check", "lenient"])]
     dump: Option<String>,
+    /// With --dump: regular expression for the printed lines that are acknowledgements [default: all lines]
+    #[arg(
+        long,
+        value_name = "REGEX",
+        requires = "dump",
+        conflicts_with = "check"
+    )]
+    acknowledgements: Option<regex::bytes::Regex>,
     /// Shell command that checks the files of one crash state. Exit code 0 passes, and any other fails. The file $ORDEAL_OUTPUT
     /// holds what the program had printed before that crash.
     #[arg(long, value_name = "COMMAND", conflicts_with = "replay")]
@@ -189,6 +204,7 @@ impl CrashArgs {
 
         let command = CrashCommand {
             has_errors: self.errors,
+            acknowledgements: self.acknowledgements.map(|pattern| pattern.to_string()),
             setup: self.setup,
             check,
             judging,

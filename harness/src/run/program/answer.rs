@@ -16,6 +16,9 @@ use records::run::copies::{CopyResult, CopyRun, Cut, Outcome};
 /// Most bytes of the output of `--dump`.
 pub(super) const MOST_DUMP_BYTES: usize = 64 << 20;
 
+/// The digest of a dump that succeeds and prints nothing.
+pub(super) const EMPTY: u64 = 0;
+
 /// Process number of a check on a crash state. The first run has no such number.
 const PROCESS: u64 = 1 << 20;
 
@@ -81,8 +84,12 @@ impl Answer {
 
     /// Returns a hash that is equal for two dumps with the same result. Only the message of a failed dump shows why it has failed.
     pub(super) fn digest(&self) -> u64 {
-        let mut hasher = DefaultHasher::new();
         let problem = self.problem();
+        if problem.is_none() && self.dump.is_empty() {
+            return EMPTY;
+        }
+
+        let mut hasher = DefaultHasher::new();
         (&self.dump, &problem, problem.is_some().then_some(&self.log)).hash(&mut hasher);
         hasher.finish()
     }
@@ -91,7 +98,7 @@ impl Answer {
     pub(super) fn into_complaint(self) -> Complaint {
         Complaint {
             problem: self.problem().unwrap_or(calls::WRONG_DATA.into()),
-            is_undecided: !matches!(self.end, End::Exited(_)),
+            is_undecided: matches!(self.end, End::Late(_) | End::Cancelled),
             exit_code: self.end.code().filter(|code| *code != 0),
             log: self.log,
             dump: self.dump,

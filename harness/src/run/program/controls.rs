@@ -1,9 +1,8 @@
 //! Tests the check itself, before any crash is blamed for its answers.
 
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
-
-use recording::Crashed;
 
 use super::examination::Examination;
 use super::first_run::FinalCheck;
@@ -35,13 +34,9 @@ impl Examination<'_> {
         let limit = self.test.shell.limit;
         let has_passed_before = self.course.check == FinalCheck::Passed;
         let job = if has_passed_before {
-            self.job_at_end(self.timeline.final_files())
+            self.job_at(self.acknowledgements.end())
         } else {
-            Job {
-                timeline: self.timeline.clone(),
-                crashed: self.timeline.acknowledgements().files_at(0, self.timeline),
-                acknowledged: 0,
-            }
+            self.job_at(0)
         };
 
         // A check that fails only sometimes is reported with the states.
@@ -64,9 +59,8 @@ impl Examination<'_> {
         };
 
         let again = Job {
-            crashed: recorded.final_files(),
-            timeline: recorded,
-            ..job
+            first: Some(Arc::new(job)),
+            ..Job::new(&recorded, recorded.final_files())
         };
         Ok(match worker.test(&again, limit, cancel)? {
             Tested::Passed(_) => Allowed::SecondCrashes,
@@ -81,18 +75,15 @@ impl Examination<'_> {
         worker: &mut Worker<'_>,
         cancel: Cancel<'_>,
     ) -> io::Result<Option<Gap>> {
-        let shell = &self.test.shell;
-        let gap = match shell.judging {
+        let gap = match self.test.shell.judging {
             Judging::Lenient => return Ok(None),
             Judging::ExitCode => Gap::CheckCannotFail,
             Judging::Dump => Gap::DumpShowsNothing,
         };
 
-        let limit = shell
-            .limit
-            .min(PATIENCE * self.course.check_time + MORE_PATIENCE);
+        let limit = self.limit_of_controls();
         for wreck in self.timeline.wrecks() {
-            let job = self.job_at_end(wreck);
+            let job = Job::new(self.timeline, wreck);
             let mut tested = worker.test(&job, limit, cancel)?;
             // A failure by chance says nothing about the files.
             if matches!(tested, Tested::Failed(_)) {
@@ -108,55 +99,15 @@ impl Examination<'_> {
         Ok(Some(gap))
     }
 
-    /// Returns a gap if the check depends on acknowledgements that the program has printed too late, or not at all.
-    pub(super) fn acknowledgements_count(
-        &self,
-        worker: &mut Worker<'_>,
-        cancel: Cancel<'_>,
-    ) -> io::Result<Option<Gap>> {
-        let Some(gap) = self.late_lines.clone() else {
-            return self.lines_follow_commits(worker, cancel);
-        };
-        let Some(dumps) = self.dumps else {
-            return Ok(self.course.paths.reads_output.then_some(gap));
-        };
-
-        // A silent program acknowledges with its end. A program that leaves the dump as it was has nothing to acknowledge.
-        let end = dumps.acknowledgements.end();
-        if matches!(gap, Gap::NoOutput)
-            || worker.dump_at(dumps, 0, cancel)?.digest()
-                == worker.dump_at(dumps, end, cancel)?.digest()
-        {
-            return Ok(None);
-        }
-
-        let last_line = end - usize::from(matches!(gap, Gap::BufferedOutput));
-        dumps.accept_any_before(last_line);
-        Ok(Some(gap))
+    /// Returns the time limit of a check on files or lines that the program has never left.
+    pub(super) fn limit_of_controls(&self) -> Duration {
+        let patience = PATIENCE * self.course.check_time + MORE_PATIENCE;
+        self.test.shell.limit.min(patience)
     }
 
-    /// The legal dumps are those at the lines, so a program that acknowledges before it commits would make its losses legal.
-    fn lines_follow_commits(
-        &self,
-        worker: &mut Worker<'_>,
-        cancel: Cancel<'_>,
-    ) -> io::Result<Option<Gap>> {
-        // A single line may be a greeting.
-        let Some(dumps) = self.dumps.filter(|dumps| dumps.acknowledgements.end() > 2) else {
-            return Ok(None);
-        };
-        let end = dumps.acknowledgements.end();
-
-        let mut digest = |number| io::Result::Ok(worker.dump_at(dumps, number, cancel)?.digest());
-        let are_early = digest(end - 1)? != digest(end)? && digest(0)? == digest(1)?;
-        Ok(are_early.then_some(Gap::LinesBeforeCommits))
-    }
-
-    fn job_at_end(&self, crashed: Crashed) -> Job {
-        Job {
-            timeline: self.timeline.clone(),
-            crashed,
-            acknowledged: self.dumps.map_or(0, |dumps| dumps.acknowledgements.end()),
-        }
+    /// Returns the job for the files that the program had at an acknowledgement.
+    pub(super) fn job_at(&self, number: usize) -> Job {
+        let files = self.acknowledgements.files_at(number, self.timeline);
+        Job::new(self.timeline, files)
     }
 }

@@ -4,8 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Mutex, OnceLock};
 
-use recording::{Acknowledgements, Timeline};
-
+use super::answer::EMPTY;
 use console::counts::counted;
 use console::excerpt::excerpt;
 use stdx::sync::lock;
@@ -17,8 +16,8 @@ const MOST_LINES: usize = 8;
 const LONGEST_LINE: usize = 200;
 
 /// The dumps at the acknowledgements. Each is learned when the first state needs it, because a program may print a million lines.
+#[derive(Default)]
 pub(super) struct Dumps {
-    pub(super) acknowledgements: Acknowledgements,
     /// The digest at each acknowledgement. `None` if the dump has failed there.
     learned: Mutex<HashMap<usize, Option<u64>>>,
     /// The digest of the dump at the start, if that dump fails because the data does not exist yet.
@@ -28,15 +27,6 @@ pub(super) struct Dumps {
 }
 
 impl Dumps {
-    pub(super) fn new(timeline: &Timeline) -> Dumps {
-        Dumps {
-            acknowledgements: timeline.acknowledgements(),
-            learned: Mutex::default(),
-            failure_at_start: OnceLock::new(),
-            exact_from: AtomicUsize::new(0),
-        }
-    }
-
     pub(super) fn learned(&self, number: usize) -> Option<Option<u64>> {
         lock(&self.learned).get(&number).copied()
     }
@@ -45,9 +35,33 @@ impl Dumps {
         lock(&self.learned).insert(number, digest);
     }
 
-    /// Lets the next state learn all dumps again, in case the command has once given a wrong answer.
-    pub(super) fn forget(&self) {
-        lock(&self.learned).clear();
+    /// Lets the next state learn the dumps around an acknowledgement again, in case the command has once given a wrong answer.
+    pub(super) fn forget(&self, number: usize) {
+        lock(&self.learned).retain(|learned, _| ![0, number, number + 1].contains(learned));
+    }
+
+    /// Returns `None` unless the dump is learned and legal. A new file without data says the same as a missing file.
+    pub(super) fn data_at(&self, number: usize) -> Option<u64> {
+        let digest = self.learned(number)??;
+        let is_missing = self.failure_at_start.get() == Some(&digest);
+        Some(if is_missing { EMPTY } else { digest })
+    }
+
+    /// Returns true if a line is known to have left the dump as it was.
+    pub(super) fn is_idle(&self, line: usize) -> bool {
+        let data = self.data_at(line);
+        data.is_some() && data == self.data_at(line - 1)
+    }
+
+    /// Returns the idle lines after which the dump has changed. `end` is the number of the program's end.
+    pub(super) fn idle_before_last_change(&self, end: usize) -> Vec<usize> {
+        let Some(last) = self.data_at(end) else {
+            return Vec::new();
+        };
+        let mut lines = 1..end;
+        let before_change = lines.rfind(|line| self.data_at(*line).is_some_and(|it| it != last));
+        let lines = 1..=before_change.unwrap_or(0);
+        lines.filter(|line| self.is_idle(*line)).collect()
     }
 
     pub(super) fn accept_any_before(&self, number: usize) {
@@ -56,11 +70,6 @@ impl Dumps {
 
     pub(super) fn accepts_any_after(&self, number: usize) -> bool {
         number < self.exact_from.load(Relaxed)
-    }
-
-    /// Returns the numbers of the legal dumps after an acknowledgement. Nothing follows the end.
-    pub(super) fn legal_after(&self, number: usize) -> [usize; 2] {
-        [number, (number + 1).min(self.acknowledgements.end())]
     }
 }
 
@@ -90,16 +99,20 @@ fn only_in(own: &[u8], other: &[u8], sign: char) -> Vec<String> {
 
     let mut shown = Vec::new();
     for line in surplus.iter().take(MOST_LINES) {
-        // A secret that is cut in two would not be masked.
-        let text = String::from_utf8_lossy(line);
-        let text = console::secrets::current().masked(&text).to_string();
-        shown.push(format!("{sign} {}", excerpt(&text, LONGEST_LINE)));
+        shown.push(format!("{sign} {}", quotation(line, LONGEST_LINE)));
     }
     if surplus.len() > MOST_LINES {
         let more = counted(surplus.len() - MOST_LINES, "more line");
         shown.push(format!("{sign} … {more}"));
     }
     shown
+}
+
+/// Returns at most so many characters of the user's text. The mask comes first, because it would miss a secret that is cut in two.
+pub(super) fn quotation(text: &[u8], length: usize) -> String {
+    let text = String::from_utf8_lossy(text);
+    let text = console::secrets::current().masked(&text).to_string();
+    excerpt(&text, length).to_string()
 }
 
 fn lines_of(text: &[u8]) -> impl Iterator<Item = &[u8]> {
@@ -109,7 +122,41 @@ fn lines_of(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt as _, SeedableRng as _};
+
     use super::*;
+
+    #[test]
+    fn a_line_is_named_if_it_leaves_the_dump_as_it_was_and_any_later_dump_differs() {
+        for seed in 0..500 {
+            let mut rng = StdRng::seed_from_u64(seed);
+            let end = rng.random_range(1..8);
+            let digests = Vec::from_iter((0..=end).map(|_| rng.random_range(1..4)));
+
+            let dumps = Dumps::default();
+            for (number, digest) in digests.iter().enumerate() {
+                dumps.learn(number, Some(*digest));
+            }
+
+            let expected = (1..end).filter(|line| {
+                let mut later = digests[*line..].iter();
+                digests[*line] == digests[line - 1] && later.any(|it| *it != digests[*line])
+            });
+            let named = dumps.idle_before_last_change(end);
+            assert_eq!(named, Vec::from_iter(expected), "{digests:?}");
+        }
+    }
+
+    #[test]
+    fn the_creation_of_an_empty_file_acknowledges_nothing() {
+        let dumps = Dumps::default();
+        dumps.failure_at_start.set(7).unwrap();
+        for (number, digest) in [7, EMPTY, 8].into_iter().enumerate() {
+            dumps.learn(number, Some(digest));
+        }
+        assert_eq!(dumps.idle_before_last_change(2), [1]);
+    }
 
     #[test]
     fn a_difference_counts_equal_lines_and_cuts_a_long_list() {

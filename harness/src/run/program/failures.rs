@@ -1,33 +1,28 @@
 //! Repeats each new failure, finds its cause, and saves the simplest state that shows it.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::collections::BTreeMap;
+use std::sync::{Arc, PoisonError};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use futures_util::FutureExt as _;
-use recording::{Candidate, Crashed, Retest, Timeline, find_cause};
+use recording::{Crashed, Outcome, Retest};
 use sandbox_types::disk::crash::CrashCause;
-use sandbox_types::disk::io_error::{AfterError, IoError};
-use sandbox_types::disk::pattern;
 
 use super::answer::Complaint;
 use super::dump;
 use super::examination::Examination;
-use super::worker::{FirstCrash, Job, Tested, Worker};
+use super::gaps::Gap;
+use super::worker::{Job, Tested, Worker};
 use crate::run::copies::crash_states::description::{EarlierCopy, Source};
+use crate::run::copies::crash_states::triage::{Signature, Triage};
 use console::secrets;
 use records::run::calls;
-use records::run::copies::{CopyResult, Cut, Outcome};
+use records::run::copies::{self, CopyResult, Cut};
 use records::run::crash_states::{Crash, CrashState, StartedState};
-use stdx::sync::lock;
-use verdict::failures::{Symptom, interrupted_files};
 
-/// Most states that are saved of kills, and of power losses. Further failures are only counted.
-const MOST_SAVED: usize = 16;
-
-/// Most searches for the causes of one signature.
-const MOST_SEARCHES: usize = 4;
+/// Most states of one signature that are shown to be ahead of their lines. The run is unknown by then, so the rest count as such.
+const MOST_AHEAD: usize = 8;
 
 /// Number of times that a failure must repeat, before and after the search for its cause.
 const REPEATS: usize = 2;
@@ -38,385 +33,247 @@ const REPEATS_OF_FLAKY_CHECK: usize = 10;
 /// Time for one search, and least time for all searches together.
 const SEARCH_TIME: Duration = Duration::from_secs(30);
 
-/// Time of all searches from which a signature that has a saved state gets no further search.
-const FURTHER_SEARCHES_WITHIN: Duration = Duration::from_secs(10);
-
 /// Ends the difference after a kill, because a correct program may only have printed too few lines.
 const SEVERAL_COMMITS: &str = "(if the program rightly makes several commits between two lines, print a line after each, or use --check)";
 
-/// A state that the check has failed on.
-#[derive(Clone)]
-pub(super) struct State {
-    pub(super) timeline: Arc<Timeline>,
-    /// `None` unless the timeline is that of a check.
-    pub(super) context: Option<Arc<FirstCrash>>,
-    pub(super) crashed: Crashed,
-    /// The kind of its crash point.
-    pub(super) kind: Arc<str>,
-    pub(super) after_error: Option<AfterError>,
-}
-
-impl State {
-    pub(super) fn of(candidate: &Candidate<Option<Arc<FirstCrash>>>) -> State {
-        State {
-            timeline: candidate.timeline.clone(),
-            context: candidate.context.clone(),
-            crashed: candidate.crashed.clone(),
-            kind: candidate.kind.clone(),
-            after_error: None,
-        }
-    }
-}
-
-/// All that makes a failed state worth a report of its own, unless it has another cause.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Signature {
-    symptoms: Vec<Symptom>,
-    crash: Crash,
-    is_after_error: bool,
-    has_crashed: bool,
-    is_known: bool,
-}
-
 /// A failed state with its record.
-pub(super) struct Suspect {
-    crashed: Crashed,
+struct Suspect {
+    job: Job,
     complaint: Complaint,
     state: CrashState,
     result: CopyResult,
     signature: Signature,
 }
 
-/// The result of repeating a failed state.
-enum Repeated {
-    Failed,
-    Passed,
-    Interrupted,
-}
-
-pub(super) struct Failures<'a, 'w> {
-    examination: &'a Examination<'a>,
-    worker: &'a Mutex<Worker<'w>>,
-    found: &'a mut Found,
-}
-
 /// The failures of all runs of the program.
-#[derive(Default)]
-pub(super) struct Found {
-    /// For each signature, the damaged files of each state whose cause was searched for.
-    searches: BTreeMap<Signature, Vec<BTreeSet<String>>>,
-    search_time: Duration,
-    /// The signature of each saved failure, with the files that its cause names.
-    causes: Vec<(Signature, String)>,
-    saved: Vec<StartedState>,
+pub(super) struct Failures {
+    triage: Triage,
+    /// The reason to distrust the times of the program's lines.
+    pub(super) late_lines: Option<Gap>,
+    /// Number of the failed states that were only ahead of their lines.
+    ahead: BTreeMap<Signature, usize>,
+    /// Number of the other failed states.
+    pub(super) count: usize,
+    pub(super) saved: Vec<StartedState>,
     is_flaky: bool,
-    has_hung: bool,
+    /// True if a check has used up its time limit. Each further state might take as long.
+    pub(super) has_hung: bool,
 }
 
-impl Found {
-    /// Returns true if a check has used up its time limit. Each further state might take as long.
-    pub(super) fn has_hung(&self) -> bool {
-        self.has_hung
-    }
-
-    pub(super) fn into_copies(self) -> Vec<StartedState> {
-        self.saved
-    }
-
-    /// Returns true if a crash without any I/O error has had these symptoms.
-    fn needs_no_error(&self, symptoms: &[Symptom]) -> bool {
-        let mut saved = self.causes.iter().map(|(saved, _)| saved);
-        saved.any(|saved| !saved.is_after_error && saved.symptoms == symptoms)
-    }
-}
-
-impl<'a, 'w> Failures<'a, 'w> {
-    pub(super) fn new(
-        examination: &'a Examination<'a>,
-        worker: &'a Mutex<Worker<'w>>,
-        found: &'a mut Found,
-    ) -> Failures<'a, 'w> {
+impl Failures {
+    pub(super) fn new(late_lines: Option<Gap>) -> Failures {
         Failures {
-            examination,
-            worker,
-            found,
+            triage: Triage::new(SEARCH_TIME),
+            late_lines,
+            ahead: BTreeMap::new(),
+            count: 0,
+            saved: Vec::new(),
+            is_flaky: false,
+            has_hung: false,
         }
     }
 
-    pub(super) fn has_hung(&self) -> bool {
-        self.found.has_hung
+    /// Takes the result that a worker has got for a job.
+    pub(super) fn take(
+        &mut self,
+        worker: &mut Worker<'_>,
+        job: Job,
+        tested: Tested,
+    ) -> io::Result<Outcome> {
+        let examination = worker.examination;
+        let suspect = match tested {
+            Tested::Passed(_) => return Ok(Outcome::Passed),
+            Tested::Failed(complaint) => self.describe(examination, job, complaint),
+            Tested::Hung(complaint) if !self.has_hung => {
+                self.has_hung = true;
+                self.save(worker, self.describe(examination, job, complaint))?;
+                return Ok(Outcome::Undecided);
+            }
+            Tested::Hung(_) | Tested::Cancelled => return Ok(Outcome::Undecided),
+        };
+
+        if self.ahead.get(&suspect.signature) >= Some(&MOST_AHEAD) {
+            return Ok(Outcome::Failed);
+        }
+        if self.triage.needs_search(&suspect.signature, &suspect.state) {
+            let clock = examination.clock.write();
+            let mut clock = clock.unwrap_or_else(PoisonError::into_inner);
+            let began = Instant::now();
+
+            // The repeats of a flaky check have no end, so they count as time of the states.
+            if !self.investigate(worker, suspect)? {
+                return Ok(Outcome::Failed);
+            }
+            clock.began += began.elapsed();
+        }
+        self.count += 1;
+        Ok(Outcome::Failed)
     }
 
-    /// Returns `None` if a failure only repeats those that were investigated.
-    pub(super) fn unless_repeated(&self, state: &State, complaint: Complaint) -> Option<Suspect> {
-        let suspect = self.describe(state, state.crashed.clone(), complaint);
-        let signature = &suspect.signature;
-        if signature.is_after_error
-            && signature.has_crashed
-            && self.found.needs_no_error(&signature.symptoms)
+    /// Returns false if the failure does not repeat, or if the state is only ahead of its lines.
+    fn investigate(&mut self, worker: &mut Worker<'_>, suspect: Suspect) -> io::Result<bool> {
+        let Suspect { job, signature, .. } = &suspect;
+        if self.triage.has_kill_like(signature)
+            && let Some(kill) = job.timeline.kill_instead_of(job.crashed.state())
+            && let Ok(kill) = self.retest(worker, job.at(kill))?
+            && kill.signature.symptoms == signature.symptoms
         {
-            return None;
-        }
-        let searched = self
-            .found
-            .searches
-            .get(signature)
-            .map_or(&[][..], Vec::as_slice);
-
-        // Two bugs often have one symptom, but rarely damage the same files.
-        let may_have_other_cause = !searched.contains(&suspect.files())
-            && self.found.search_time < FURTHER_SEARCHES_WITHIN;
-        let is_new = self
-            .found
-            .causes
-            .iter()
-            .all(|(saved, _)| saved != signature);
-        let has_room = searched.len() < MOST_SEARCHES && self.has_room_for(signature);
-
-        (has_room && (is_new || may_have_other_cause)).then_some(suspect)
-    }
-
-    /// No number of known failures may hide a new one.
-    fn has_room_for(&self, signature: &Signature) -> bool {
-        let saved = self.found.causes.iter().map(|(saved, _)| saved);
-        let alike =
-            saved.filter(|it| it.crash == signature.crash && it.is_known == signature.is_known);
-        alike.count() < MOST_SAVED
-    }
-
-    /// Returns false if the failure does not repeat. No other check may run meanwhile.
-    pub(super) fn investigate(&mut self, state: &State, suspect: Suspect) -> io::Result<bool> {
-        if self.repeats_saved_kill(state, &suspect)? {
             return Ok(true);
         }
-        match self.repeat(state, &suspect.crashed)? {
-            Repeated::Failed => {}
-            Repeated::Passed => return self.keep_flaky(state, suspect).map(|()| false),
-            Repeated::Interrupted => return self.keep(state, suspect, None).map(|()| true),
+
+        match self.repeat(worker, job)? {
+            Some(Retest::Passed) => return self.keep_flaky(worker, suspect).map(|()| false),
+            None => return self.keep(worker, suspect, None).map(|()| true),
+            Some(_) if self.is_ahead(worker, &suspect)? => return Ok(false),
+            Some(_) => {}
         }
 
-        let searched = self
-            .found
-            .searches
-            .entry(suspect.signature.clone())
-            .or_default();
-        searched.push(suspect.files());
-        if searched.len() == 1 && state.after_error.is_none() {
-            let progress = self.examination.test.testbed.progress;
+        let state = &suspect.state;
+        if self.triage.begin_search(signature, state) && job.after_error.is_none() {
+            let progress = worker.examination.test.testbed.progress;
             progress.say(&format!(
-                "found a failure after {}; searching for the cause",
-                suspect.state
+                "found a failure after {state}; searching for the cause"
             ));
         }
-
-        if !suspect.signature.has_crashed {
-            return self
-                .keep(state, suspect, Some(CrashCause::IoError))
-                .map(|()| true);
-        }
-
-        let began = Instant::now();
-        let (simplest, cause) = match self.search_cause(state, &suspect) {
-            // The same kills have passed without the error.
-            (simplest, CrashCause::Kill) if state.after_error.is_some() => {
-                (simplest, CrashCause::IoError)
-            }
-            found => found,
+        let (simplest, cause) = if signature.has_crashed {
+            self.search_cause(worker, suspect)?
+        } else {
+            (suspect, CrashCause::IoError)
         };
-        let repeated = self.repeat(state, &simplest.crashed)?;
-        self.found.search_time += began.elapsed();
-
-        match repeated {
-            Repeated::Failed => self.keep(state, simplest, Some(cause))?,
-            Repeated::Passed | Repeated::Interrupted => {
-                self.keep(state, suspect, Some(CrashCause::NotFound))?
-            }
-        }
-        Ok(true)
+        self.keep(worker, simplest, Some(cause)).map(|()| true)
     }
 
-    /// Returns true if a kill at the point of a failed power loss fails as a saved kill does. Such states must not use up the
-    /// searches, because a missing fsync elsewhere may have the same symptom.
-    fn repeats_saved_kill(&self, state: &State, suspect: &Suspect) -> io::Result<bool> {
-        let of_kill = Signature {
-            crash: Crash::Kill,
-            ..suspect.signature.clone()
-        };
-        let is_saved = self.found.causes.iter().any(|(saved, _)| *saved == of_kill);
-        let kill = is_saved.then(|| state.timeline.kill_instead_of(suspect.crashed.state()));
-        let Some(kill) = kill.flatten() else {
+    fn is_ahead(&mut self, worker: &mut Worker<'_>, suspect: &Suspect) -> io::Result<bool> {
+        let examination = worker.examination;
+        let is_wrong_dump = suspect.complaint.is_wrong_data();
+        let late_lines = self.late_lines.as_ref();
+        let Some(gap) = examination.excuse(&suspect.job, is_wrong_dump, late_lines, worker)? else {
             return Ok(false);
         };
 
-        Ok(match self.test(state, &kill)? {
-            Tested::Failed(complaint) => self.describe(state, kill, complaint).signature == of_kill,
-            _ => false,
+        self.late_lines.get_or_insert(gap);
+        *self.ahead.entry(suspect.signature.clone()).or_default() += 1;
+        Ok(true)
+    }
+
+    /// Returns the record of a state that fails, and the result of any other state.
+    fn retest(&self, worker: &mut Worker<'_>, job: Job) -> io::Result<Result<Suspect, Tested>> {
+        Ok(match worker.retest(&job)? {
+            Tested::Failed(complaint) => Ok(self.describe(worker.examination, job, complaint)),
+            other => Err(other),
         })
     }
 
-    /// Tests another state of the same timeline.
-    fn test(&self, state: &State, crashed: &Crashed) -> io::Result<Tested> {
-        let test = self.examination.test;
-        let job = self.job(state, crashed);
-        lock(self.worker).test(&job, test.shell.limit, &|| test.is_interrupted())
-    }
-
-    fn job(&self, state: &State, crashed: &Crashed) -> Job {
-        let first = state.context.as_deref();
-        Job::new(&state.timeline, crashed, first, self.examination.dumps)
-    }
-
-    fn repeat(&self, state: &State, crashed: &Crashed) -> io::Result<Repeated> {
-        let times = if self.found.is_flaky {
+    /// Returns `None` if the user interrupts the repeats.
+    fn repeat(&self, worker: &mut Worker<'_>, job: &Job) -> io::Result<Option<Retest>> {
+        let times = if self.is_flaky {
             REPEATS_OF_FLAKY_CHECK
         } else {
             REPEATS
         };
-        self.examination.dumps.inspect(|dumps| dumps.forget());
+        if let Some(dumps) = worker.examination.dumps {
+            dumps.forget(job.acknowledged(worker.examination.acknowledgements));
+        }
 
         for _ in 0..times {
-            match self.test(state, crashed)? {
+            match worker.retest(job)? {
                 Tested::Failed(_) => {}
-                Tested::Passed(_) => return Ok(Repeated::Passed),
+                Tested::Passed(_) => return Ok(Some(Retest::Passed)),
                 Tested::Hung(_) => break,
-                Tested::Cancelled => return Ok(Repeated::Interrupted),
+                Tested::Cancelled => return Ok(None),
             }
         }
-        Ok(Repeated::Failed)
+        Ok(Some(Retest::SameFailure))
     }
 
-    /// Returns the simplest state that fails like the suspect.
-    fn search_cause(&self, state: &State, suspect: &Suspect) -> (Suspect, CrashCause) {
-        let for_all = self
-            .examination
-            .test
-            .testbed
-            .plan
-            .stimulus
-            .time
-            .max(SEARCH_TIME);
-        let deadline =
-            Instant::now() + SEARCH_TIME.min(for_all.saturating_sub(self.found.search_time));
+    /// Returns the simplest state that fails like the suspect, and does so again.
+    fn search_cause(
+        &mut self,
+        worker: &mut Worker<'_>,
+        suspect: Suspect,
+    ) -> io::Result<(Suspect, CrashCause)> {
+        let examination = worker.examination;
+        let job = &suspect.job;
+        let for_all = examination.test.testbed.plan.stimulus.time.max(SEARCH_TIME);
+        let limit = SEARCH_TIME.min(for_all.saturating_sub(self.triage.search_time));
+        let began = Instant::now();
+
         let mut complaint = suspect.complaint.clone();
-
-        let retest = async |crashed: &Crashed| {
-            if Instant::now() > deadline {
-                return None;
-            }
-            let found = match self.test(state, crashed).ok()? {
-                Tested::Passed(_) => return Some(Retest::Passed),
-                Tested::Hung(_) | Tested::Cancelled => return None,
-                Tested::Failed(found) => self.describe(state, crashed.clone(), found),
+        let retest =
+            async |crashed: &Crashed| match self.retest(worker, job.at(crashed.clone())).ok()? {
+                Ok(found) if found.signature.symptoms == suspect.signature.symptoms => {
+                    complaint = found.complaint;
+                    Some(Retest::SameFailure)
+                }
+                Ok(_) => Some(Retest::OtherFailure),
+                Err(tested) => matches!(tested, Tested::Passed(_)).then_some(Retest::Passed),
             };
-            if found.signature.symptoms != suspect.signature.symptoms {
-                return Some(Retest::OtherFailure);
-            }
-            complaint = found.complaint;
-            Some(Retest::SameFailure)
-        };
-        let operations = |_| calls::PROGRAM.to_owned();
-        let search = find_cause(
-            &state.timeline,
-            suspect.crashed.state(),
-            &operations,
-            retest,
-        );
-        let (crashed, cause) = search.now_or_never().expect("no retest waits for a task");
-        (self.describe(state, crashed, complaint), cause)
-    }
+        let source = source_of(examination, job);
+        let search = source.search_cause(examination.first.run(), &job.crashed, limit, retest);
+        let (crashed, mut cause) = search.now_or_never().expect("no retest waits for a task");
 
-    fn source(&self, state: &State) -> Source {
-        let run = self.examination.first.run();
-        let program = Source {
-            timeline: self.examination.timeline.clone(),
-            copy: None,
-        };
-        let Some(first) = &state.context else {
-            return program;
-        };
-
-        let earlier = EarlierCopy {
-            state: program.describe(run, &first.crashed, 0, &first.kind),
-            cut: Cut::default(),
-            events: Vec::new(),
-            has_nothing_at_stake: false,
-        };
-        Source {
-            timeline: state.timeline.clone(),
-            copy: Some(Arc::new(earlier)),
+        // The same kills have passed without the error.
+        if cause == CrashCause::Kill && job.after_error.is_some() {
+            cause = CrashCause::IoError;
         }
+        let simplest = job.at(crashed);
+        let repeated = self.repeat(worker, &simplest)?;
+        self.triage.search_time += began.elapsed();
+
+        Ok(match repeated {
+            Some(Retest::SameFailure) => (self.describe(examination, simplest, complaint), cause),
+            _ => (suspect, CrashCause::NotFound),
+        })
     }
 
-    /// Judges the result of a state in the timeline of `state`, as the verdict will.
-    fn describe(&self, state: &State, crashed: Crashed, complaint: Complaint) -> Suspect {
-        let first = self.examination.first;
-        let number = self.found.saved.len() as u32 + 1;
-        let mut described = self
-            .source(state)
-            .describe(first.run(), &crashed, number, &state.kind);
-        if let Some(recorded) = &mut described.recorded {
-            recorded.after_error.clone_from(&state.after_error);
+    /// Judges a failed state as the verdict will.
+    fn describe(&self, examination: &Examination<'_>, job: Job, complaint: Complaint) -> Suspect {
+        let first = examination.first;
+        let number = self.saved.len() as u32 + 1;
+        let source = source_of(examination, &job);
+        let mut state = source.describe(first.run(), &job.crashed, number, &job.kind);
+        if let Some(recorded) = &mut state.recorded {
+            recorded.after_error.clone_from(&job.after_error);
             secrets::current().mask_in(&mut recorded.after_error);
         }
 
         // The history has only the call of the program before any crash.
-        let has_ended = described.at_ns >= self.examination.timeline.end_ns();
+        let has_ended = state.at_ns >= examination.timeline.end_ns();
         let cut = Cut {
             invoked_before: 1,
             open: Vec::from_iter((!has_ended).then_some(0)),
         };
-        let result = complaint.result(cut, described.at_ns);
-        let judgement = first.judge_state(&described, &result);
+        let result = complaint.result(cut, state.at_ns);
+        let judgement = first.judge_state(&state, &result);
 
-        let known = &self.examination.test.options.known;
-        let signature = Signature {
-            symptoms: judgement.symptoms(),
-            crash: described.crash,
-            is_after_error: described.after_error().is_some(),
-            has_crashed: described.has_crashed(),
-            is_known: !known.entries.is_empty()
-                && known.excuses(&first.events_of(&described, &judgement)),
-        };
         Suspect {
-            crashed,
+            signature: Signature::of(first, &examination.test.options.known, &state, &judgement),
+            job,
             complaint,
-            state: described,
+            state,
             result,
-            signature,
         }
     }
 
-    /// Saves a failure, unless a saved one has the same signature and a cause in the same kinds of files.
+    /// Saves a failure, unless it adds nothing to the saved failures.
     fn keep(
         &mut self,
-        state: &State,
+        worker: &mut Worker<'_>,
         mut suspect: Suspect,
         cause: Option<CrashCause>,
     ) -> io::Result<()> {
-        let is_found = cause.as_ref().is_some_and(|it| *it != CrashCause::NotFound);
-        let files = cause.as_ref().map(CrashCause::files).unwrap_or_default();
-        let files = suspect
-            .interrupted_call()
-            .unwrap_or_else(|| pattern(files.as_ref()));
+        let run = worker.examination.first.run();
+        let source = source_of(worker.examination, &suspect.job);
+        source.explain(run, &suspect.job.crashed, &mut suspect.state, cause);
 
-        let mut alike = self
-            .found
-            .causes
-            .iter()
-            .filter(|(saved, _)| *saved == suspect.signature);
-        if alike.any(|(_, named)| *named == files || !is_found) {
-            return Ok(());
+        if self.triage.keep(&suspect.signature, &suspect.state) {
+            self.save(worker, suspect)?;
         }
-
-        let run = self.examination.first.run();
-        self.source(state)
-            .explain(run, &suspect.crashed, &mut suspect.state, cause);
-        self.found.causes.push((suspect.signature.clone(), files));
-        self.save(state, suspect)
+        Ok(())
     }
 
-    fn keep_flaky(&mut self, state: &State, mut suspect: Suspect) -> io::Result<()> {
-        if std::mem::replace(&mut self.found.is_flaky, true) {
+    fn keep_flaky(&mut self, worker: &mut Worker<'_>, mut suspect: Suspect) -> io::Result<()> {
+        if std::mem::replace(&mut self.is_flaky, true) {
             return Ok(());
         }
 
@@ -425,79 +282,67 @@ impl<'a, 'w> Failures<'a, 'w> {
              or add --jobs 1 if two checks can disturb each other",
             suspect.complaint.in_words()
         );
-        suspect.result = Outcome::Undecided(reason).into();
-        self.save(state, suspect)
+        suspect.result = copies::Outcome::Undecided(reason).into();
+        self.save(worker, suspect)
     }
 
-    pub(super) fn keep_hung(&mut self, state: &State, complaint: Complaint) -> io::Result<()> {
-        if std::mem::replace(&mut self.found.has_hung, true) {
-            return Ok(());
-        }
-        self.save(
-            state,
-            self.describe(state, state.crashed.clone(), complaint),
-        )
-    }
-
-    fn save(&mut self, state: &State, mut suspect: Suspect) -> io::Result<()> {
-        let test = self.examination.test;
-        let directory = test.testbed.directory.join(suspect.state.files());
-        let acknowledged = self.job(state, &suspect.crashed).acknowledged;
-
+    fn save(&mut self, worker: &mut Worker<'_>, mut suspect: Suspect) -> io::Result<()> {
         // The failure is reported even if its files do not fit on the disk.
-        let mut write = || {
-            let mut worker = lock(self.worker);
-            worker.save(&suspect.crashed, &directory)?;
-            fs::write(directory.join("commands.log"), &suspect.complaint.log)?;
-            let Some(dumps) = self.examination.dumps else {
-                return Ok(());
-            };
-
-            for (name, number) in calls::LEGAL_DUMPS
-                .into_iter()
-                .zip(dumps.legal_after(acknowledged))
-            {
-                let legal = worker.dump_at(dumps, number, &|| false)?.dump;
-                fs::write(directory.join(calls::HOST).join(name), &legal)?;
-
-                let is_compared =
-                    name == calls::LEGAL_DUMPS[0] && suspect.complaint.is_wrong_data();
-                if let Some(recorded) = suspect.state.recorded.as_mut().filter(|_| is_compared) {
-                    recorded.difference = dump::difference(&legal, &suspect.complaint.dump);
-                    if suspect.signature.crash == Crash::Kill {
-                        recorded.difference.push(SEVERAL_COMMITS.into());
-                    }
-                }
-            }
-            Ok(())
-        };
-        let written = write();
-
-        self.found.saved.push(StartedState {
-            state: suspect.state,
-            result: suspect.result,
-        });
+        let written = write_files(worker, &mut suspect);
+        let Suspect { state, result, .. } = suspect;
+        self.saved.push(StartedState { state, result });
         written
     }
 }
 
-impl Suspect {
-    /// Returns the kinds of the files that may be to blame.
-    fn files(&self) -> BTreeSet<String> {
-        let damaged = self.state.lost.values().flat_map(|lost| &lost.damaged);
-        let damaged = damaged.map(|path| pattern(path.as_ref()));
-        damaged.chain(self.interrupted_call()).collect()
+fn source_of(examination: &Examination<'_>, job: &Job) -> Source {
+    let earlier = job.first.as_ref().map(|first| {
+        let source = source_of(examination, first);
+        EarlierCopy {
+            state: source.describe(examination.first.run(), &first.crashed, 0, &first.kind),
+            cut: Cut::default(),
+            events: Vec::new(),
+            promising_reads: Vec::new(),
+            has_nothing_at_stake: false,
+        }
+    });
+    Source {
+        timeline: job.timeline.clone(),
+        copy: earlier.map(Arc::new),
+    }
+}
+
+/// Fills the directory of a state, and adds the difference to the record of a wrong dump.
+fn write_files(worker: &mut Worker<'_>, suspect: &mut Suspect) -> io::Result<()> {
+    let Suspect {
+        job,
+        complaint,
+        state,
+        ..
+    } = suspect;
+    let directory = worker
+        .examination
+        .test
+        .testbed
+        .directory
+        .join(state.files());
+    worker.save(&job.crashed, &directory)?;
+    fs::write(directory.join("commands.log"), &complaint.log)?;
+    if worker.examination.dumps.is_none() {
+        return Ok(());
     }
 
-    /// Returns what distinguishes two bugs that damage no file: the failed call, or the last call before a wrong dump.
-    fn interrupted_call(&self) -> Option<String> {
-        match self.state.after_error().map(|after| &after.error) {
-            Some(IoError::Call { call, path }) => {
-                Some(format!("{call} {}", pattern(path.as_ref())))
+    for (name, number) in calls::LEGAL_DUMPS.into_iter().zip(worker.legal_after(job)) {
+        let legal = worker.dump_at(number, &|| false)?.dump;
+        fs::write(directory.join(calls::HOST).join(name), &legal)?;
+
+        let is_compared = name == calls::LEGAL_DUMPS[0] && complaint.is_wrong_data();
+        if let Some(recorded) = state.recorded.as_mut().filter(|_| is_compared) {
+            recorded.difference = dump::difference(&legal, &complaint.dump);
+            if state.crash == Crash::Kill {
+                recorded.difference.push(SEVERAL_COMMITS.into());
             }
-            Some(IoError::FullDisk { path }) => Some(format!("write {}", pattern(path.as_ref()))),
-            Some(IoError::Read { .. }) => Some("read".into()),
-            None => interrupted_files(&self.state).filter(|_| self.complaint.is_wrong_data()),
         }
     }
+    Ok(())
 }

@@ -14,8 +14,9 @@ use sandbox::seccomp::PathWatch;
 use serde_json::json;
 
 use super::Test;
-use super::answer::{Answer, MOST_DUMP_BYTES};
+use super::answer::Answer;
 use super::errors::CallKinds;
+use super::filter::Pipes;
 use super::paths::{TICK, Used, Watch};
 use super::shell::{End, LOOK_EVERY, NODE, follow};
 use crate::run::calls::output::Output;
@@ -30,6 +31,7 @@ use console::terminal::without_controls;
 use records::Lines;
 use records::run::calls::{self, CallValue, DATA};
 use records::run::run_end::RunEnd;
+use stdx::sync::lock;
 
 /// Processes that the program leaves behind are killed once they have changed no file for this long.
 pub(super) const QUIET: Duration = Duration::from_secs(3);
@@ -40,6 +42,9 @@ const CANNOT_START: [i32; 2] = [126, 127];
 /// Number of the last lines of a failed setup that its message quotes.
 const QUOTED_LINES: usize = 5;
 
+/// Bytes of standard error that are searched for reports of progress.
+const SEARCHED_BYTES: usize = 1 << 20;
+
 /// The results of the first run.
 pub(in crate::run) struct Course {
     /// `None` if the program has failed or was interrupted.
@@ -47,7 +52,10 @@ pub(in crate::run) struct Course {
     pub(super) is_out_of_time: bool,
     /// True if the program has left idle processes, which were killed.
     pub(super) has_left_processes: bool,
-    pub(super) has_error_output: bool,
+    /// The beginning of its standard error.
+    pub(super) error_output: Vec<u8>,
+    /// True if its lines have passed through another process.
+    pub(super) has_filter: bool,
     pub(super) program_time: Duration,
     /// Empty without `--errors`.
     pub(super) calls: CallKinds,
@@ -114,6 +122,7 @@ impl Test<'_> {
         let mut course = self.run_program(&launcher, &history).map_err(cannot_run)?;
         let program = start..SystemTime::now();
         sleep(TICK);
+        self.options.program.input.check_size()?;
 
         if course.recording.is_some() {
             self.check_final_files(&mut course, program, &history)?;
@@ -158,6 +167,7 @@ impl Test<'_> {
             directories: Vec::new(),
             disk: self.testbed.cluster.disks().syncs(NODE),
             paths,
+            terminal: Some(self.shell.output()?),
         })
     }
 
@@ -205,15 +215,17 @@ impl Test<'_> {
         recording.mark(Mark::Request(0));
 
         let mut call = self.invoke(history, 0, calls::PROGRAM)?;
-        let mut has_error_output = false;
+        let mut error_output = Vec::new();
         let take = &mut |_, bytes: &[u8]| {
-            has_error_output = true;
+            error_output.extend(bytes.iter().take(SEARCHED_BYTES - error_output.len()));
             call.output.add(bytes);
         };
 
         let limit = testbed.plan.stimulus.time;
         let disk = testbed.cluster.disks().of(NODE);
         let census = self.shell.has_errors.then(|| CallKinds::count_on(disk));
+        let output = testbed.cluster.disks().of_output();
+        let pipes = Pipes::watch(disk, output.ok_or(io::ErrorKind::NotFound)?);
 
         let began = Instant::now();
         let deadline = began + limit;
@@ -259,7 +271,8 @@ impl Test<'_> {
             recording: recorded.filter(|_| kind == Kind::Ok),
             is_out_of_time,
             has_left_processes,
-            has_error_output,
+            error_output,
+            has_filter: lock(&pipes).has_filter(),
             program_time: began.elapsed(),
             calls: census.map(|census| census.finish(disk)).unwrap_or_default(),
             check: FinalCheck::Missing,
@@ -328,7 +341,7 @@ impl Test<'_> {
         course.check = match answer.end {
             End::Exited(_) if answer.problem().is_none() => FinalCheck::Passed,
             End::Exited(_) => FinalCheck::Failed,
-            End::Late(_) | End::Cancelled => FinalCheck::Missing,
+            End::Late(_) | End::TooLong | End::Cancelled => FinalCheck::Missing,
         };
         let kind = match course.check {
             _ if problem.is_none() => Kind::Ok,
@@ -354,7 +367,7 @@ impl Test<'_> {
     fn refuse_unusable_check(&self, answer: &Answer) -> Result<(), Error> {
         let flag = self.shell.judging.flag();
         let usage = |text: String| Err(Error::new(exit::USAGE, text));
-        if answer.dump.len() > MOST_DUMP_BYTES {
+        if answer.end == End::TooLong {
             return usage(format!(
                 "{flag} prints more than 64 MiB: let the program write less, or pipe the dump through sha256sum"
             ));

@@ -3,12 +3,18 @@
 use std::path::PathBuf;
 use std::{fmt, io};
 
-use recording::{End, Limits};
+use recording::{Acknowledgements, End, Limits};
+use sandbox_types::disk::io_error::AfterError;
 
+use super::dump::quotation;
 use console::counts::counted;
 use console::program::quoted_path;
 use records::result::obligations::{Obligation, Shortfall, Subject};
 use verdict::checks::catalogue;
+
+/// Most lines of the program that a gap quotes, and most characters of each.
+const QUOTED_LINES: usize = 3;
+const QUOTED_LENGTH: usize = 60;
 
 /// Evidence that a valid run needs, and that this run lacks.
 #[derive(Clone, Debug)]
@@ -35,10 +41,16 @@ pub(super) enum Gap {
     FileOutside(PathBuf),
     /// A second dump fails or differs, although no crash came between the two.
     DumpChangesData,
-    /// The dump changes only after the first line, and still after the last line.
-    LinesBeforeCommits,
+    /// These quoted lines have left the dump as it was.
+    IdleLines(String),
+    /// No line matches `--acknowledgements`.
+    NoMarkedLine,
     BufferedOutput,
-    OnlyErrorOutput,
+    FilteredOutput,
+    /// The acknowledgements seem to be on standard error.
+    ErrorOutput,
+    /// A failed state passes with the output of a later moment.
+    StateAhead,
     NoOutput,
     /// The time was over before these kinds of crash points had their states.
     UntestedKinds {
@@ -52,8 +64,13 @@ pub(super) enum Gap {
         untested: usize,
         all: usize,
     },
-    /// The program has behaved differently in its further runs, so that no error has hit it.
-    NoErrorCame,
+    /// The program has behaved differently in its further runs, so that no error has hit these kinds of calls.
+    MissedErrors {
+        kinds: usize,
+        example: String,
+    },
+    /// The program or the check was killed, and might have gone on to lose data.
+    HungAfterError(AfterError),
     /// The time was over while a check ran.
     UnfinishedCheck,
 }
@@ -61,6 +78,18 @@ pub(super) enum Gap {
 impl Gap {
     pub(super) fn of_error(error: io::Error) -> Gap {
         Gap::Error(error.to_string())
+    }
+
+    pub(super) fn idle_lines(lines: &Acknowledgements, numbers: &[usize]) -> Gap {
+        let mut quoted = Vec::new();
+        for number in numbers.iter().take(QUOTED_LINES) {
+            let line = quotation(lines.text(*number).trim_ascii_end(), QUOTED_LENGTH);
+            quoted.push(format!("{line:?}"));
+        }
+        if numbers.len() > QUOTED_LINES {
+            quoted.push(counted(numbers.len() - QUOTED_LINES, "more line"));
+        }
+        Gap::IdleLines(quoted.join(", "))
     }
 }
 
@@ -112,9 +141,14 @@ impl fmt::Display for Gap {
                 "a second dump does not repeat the first one, so the program's recovery loses data or the dump changes the data: \
                  run the dump twice by hand to see the difference",
             ),
-            Gap::LinesBeforeCommits => f.write_str(
-                "the data changed after the program's last line but not before its first line, so the lines seem to come before \
-                 their commits: print each line after its commit, or print nothing",
+            Gap::IdleLines(lines) => write!(
+                f,
+                "the program printed {lines} without a change of the dump, and a line that does not come right after its commit can \
+                 make a loss legal: print each line after its commit, or mark the lines that are acknowledgements, \
+                 as in --acknowledgements '^saved '"
+            ),
+            Gap::NoMarkedLine => f.write_str(
+                "no line on standard output matches --acknowledgements: correct that pattern",
             ),
             Gap::FileOutside(path) => write!(
                 f,
@@ -126,9 +160,17 @@ impl fmt::Display for Gap {
                 "the program printed many lines at once, so its acknowledgements seem to have waited in a buffer: \
                  flush standard output after each line, and print one line for each commit",
             ),
-            Gap::OnlyErrorOutput => f.write_str(
-                "the program printed only to standard error while it worked, so no state had an acknowledgement: \
-                 print the acknowledgements to standard output, or run the program as sh -c 'PROGRAM 2>&1'",
+            Gap::FilteredOutput => f.write_str(
+                "the program's lines passed through a pipe and another process, so their times say nothing about its commits: \
+                 let the program print straight to standard output",
+            ),
+            Gap::ErrorOutput => f.write_str(
+                "the program seems to report its progress only to standard error, so no state had those acknowledgements: \
+                 run the program as sh -c 'PROGRAM 2>&1', or as sh -c 'PROGRAM 2>/dev/null' if those lines promise nothing",
+            ),
+            Gap::StateAhead => f.write_str(
+                "a crash state passes the check only with lines that the program printed later, so those lines seem to be late: \
+                 print and flush each line before the next commit begins, or let the check accept commits that have no line yet",
             ),
             Gap::NoOutput => f.write_str(
                 "the check reads $ORDEAL_OUTPUT, but the program printed nothing after it began to change files: \
@@ -150,9 +192,17 @@ impl fmt::Display for Gap {
                 "the time was over before {untested} of {} had been injected: raise --time, or drop it",
                 counted(*all, "kind") + " of I/O errors"
             ),
-            Gap::NoErrorCame => f.write_str(
-                "the program did not repeat its calls when it ran again, so no I/O error reached it: \
-                 let it keep all its state in the working directory, $HOME or $TMPDIR",
+            Gap::MissedErrors { kinds, example } => write!(
+                f,
+                "{} of calls, such as '{}', did not come when the program ran again, and so had no I/O error: let the program make \
+                 the same calls in each run, and keep all its state in the working directory, $HOME or $TMPDIR",
+                counted(*kinds, "kind"),
+                example.escape_debug()
+            ),
+            Gap::HungAfterError(after) => write!(
+                f,
+                "{after}, so its later steps are untested: let it exit after an error, \
+                 or raise --time for the program and --command-timeout for the check"
             ),
             Gap::UnfinishedCheck => f.write_str("the time was over while a check still ran: raise --time, or drop it"),
         }

@@ -10,7 +10,7 @@
 //!                                                          failures: repeat it, find its cause, save its files
 //! ```
 //!
-//! With `--errors`, [`errors`] then runs the program and the check again with I/O errors.
+//! [`lines`] decides whether the printed lines can be trusted as acknowledgements. With `--errors`, [`errors`] then runs the program and the check again with I/O errors.
 //!
 //! The results have the form of a cluster's copies, so verdicts, keys and reports are those of any other run. A run without a
 //! failure is valid only if it has no [`Gap`].
@@ -22,9 +22,11 @@ mod environment;
 mod errors;
 mod examination;
 mod failures;
+mod filter;
 mod first_run;
 mod gaps;
 pub mod input;
+mod lines;
 mod paths;
 mod replay;
 mod shell;
@@ -33,14 +35,14 @@ mod worker;
 use std::path::Path;
 use std::sync::Arc;
 
-use recording::{Printing, Timeline};
+use recording::Timeline;
 
 use crate::run::copies::Copies;
 use crate::run::options::RunOptions;
 use crate::run::phases::Testbed;
 use console::exit::Error;
 use dump::Dumps;
-use examination::Examination;
+use examination::{Clock, Examination};
 use first_run::{Course, FinalCheck};
 use gaps::Gap;
 use input::Input;
@@ -162,22 +164,21 @@ impl<'a> Test<'a> {
             return Err(Gap::NoChanges);
         }
 
-        let late_lines = match printing {
-            Printing::Prompt => None,
-            Printing::Buffered => Some(Gap::BufferedOutput),
-            Printing::Silent if course.has_error_output => Some(Gap::OnlyErrorOutput),
-            Printing::Silent => Some(Gap::NoOutput),
-        };
-        let dumps = (self.shell.judging == Judging::Dump).then(|| Dumps::new(&timeline));
+        let acknowledgements = self.shell.acknowledgements(&timeline);
+        let acknowledgements = acknowledgements.map_err(Gap::of_error)?;
+        let dumps = (self.shell.judging == Judging::Dump).then(Dumps::default);
         let examination = Examination {
             test: self,
             first,
             timeline: &timeline,
             course: &course,
+            clock: &Clock::start(self).into(),
             dumps: dumps.as_ref(),
-            late_lines,
+            acknowledgements: &acknowledgements,
         };
-        examination.run(gaps, not_tested).map_err(Gap::of_error)?
+        examination
+            .run(printing, gaps, not_tested)
+            .map_err(Gap::of_error)?
     }
 
     fn incomplete_recording(&self, timeline: &Timeline) -> Option<Gap> {

@@ -8,12 +8,15 @@ use std::os::unix::fs::{PermissionsExt as _, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus, Stdio};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
+use recording::{Acknowledgements, Timeline};
+use regex::bytes::Regex;
 use sandbox::descriptors;
 use sandbox::process::{Exit, Launched, Launcher, Stream};
 
-use super::answer::Answer;
+use super::answer::{Answer, MOST_DUMP_BYTES};
 use super::environment;
 use crate::run::options::RunOptions;
 use crate::run::phases::Testbed;
@@ -41,6 +44,8 @@ pub(super) enum End {
     Exited(ExitStatus),
     /// It still ran at this time limit.
     Late(Duration),
+    /// It is a dump that has passed its limit.
+    TooLong,
     Cancelled,
 }
 
@@ -48,7 +53,7 @@ impl End {
     pub(super) fn code(self) -> Option<i32> {
         match self {
             End::Exited(status) => status.code(),
-            End::Late(_) | End::Cancelled => None,
+            End::Late(_) | End::TooLong | End::Cancelled => None,
         }
     }
 
@@ -74,6 +79,7 @@ impl End {
                 "did not end within {} (--command-timeout) and was killed",
                 humantime::format_duration(limit)
             )),
+            End::TooLong => Some("printed more than 64 MiB".into()),
             End::Cancelled => Some("was cut off by the end of the run".into()),
         }
     }
@@ -85,6 +91,8 @@ pub(super) struct Shell {
     pub(super) judging: Judging,
     /// True for `--errors`.
     pub(super) has_errors: bool,
+    /// The pattern of `--acknowledgements`.
+    pub(super) marks: Option<Regex>,
     /// Time limit of the setup and of each check.
     pub(super) limit: Duration,
     /// The directory with the data directory, `$HOME` and `$TMPDIR`. All commands see their files at this path.
@@ -132,7 +140,10 @@ impl Shell {
             !given.any(|pair| pair == (name.as_os_str(), Some(value.as_os_str())))
         });
 
+        let marks = command.acknowledgements.as_deref().map(Regex::new);
+        let marks = marks.transpose();
         Ok(Shell {
+            marks: marks.map_err(|error| Error::new(exit::USAGE, error.to_string()))?,
             texts: Translation::of(command)?,
             judging: command.judging,
             has_errors: command.has_errors,
@@ -162,14 +173,22 @@ impl Shell {
     /// Returns the command of the program under test.
     pub(super) fn program(&self) -> Command {
         let mut command = self.command(&self.texts.program);
-        // Python would keep the acknowledgements in a buffer, because they go to a file.
-        if command
-            .get_envs()
-            .all(|(name, _)| name != "PYTHONUNBUFFERED")
-        {
-            command.env("PYTHONUNBUFFERED", "1");
+        // Python then needs no terminal to flush its lines, and a program that finds a terminal keeps its lines plain.
+        for name in ["PYTHONUNBUFFERED", "NO_COLOR"] {
+            if command.get_envs().all(|(given, _)| given != name) {
+                command.env(name, "1");
+            }
         }
         command
+    }
+
+    /// Returns the canonical path of `$ORDEAL_OUTPUT`.
+    pub(super) fn output(&self) -> io::Result<PathBuf> {
+        Ok(self.work.canonicalize()?.join(calls::OUTPUT))
+    }
+
+    pub(super) fn acknowledgements(&self, timeline: &Timeline) -> io::Result<Acknowledgements> {
+        timeline.acknowledgements(|line| self.marks.as_ref().is_none_or(|it| it.is_match(line)))
     }
 
     /// Runs the check or the dump, and kills all processes that it leaves. `log` gets all output but the dump itself.
@@ -184,13 +203,20 @@ impl Shell {
         let mut launched = launcher.start(command, Stdio::null(), self.judging != Judging::Dump)?;
 
         let mut answer = Answer::new();
+        let is_too_long = AtomicBool::new(false);
+        let cancel = &|| cancel() || is_too_long.load(Relaxed);
         let end = follow(&mut launched, limit, cancel, &mut |stream, bytes| {
             answer.add(stream, bytes);
+            is_too_long.store(answer.dump.len() > MOST_DUMP_BYTES, Relaxed);
             if stream == Stream::Error {
                 log(bytes);
             }
         })?;
-        answer.finish(end);
+        answer.finish(if is_too_long.into_inner() {
+            End::TooLong
+        } else {
+            end
+        });
         Ok(answer)
     }
 }

@@ -10,47 +10,66 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use recording::{Crashed, Recorder, Timeline, Workspace};
+use recording::{Acknowledgements, Candidate, Crashed, Recorder, Timeline, Workspace};
 use sandbox::disk::{Call, Disk, Rule, Trouble};
 use sandbox::process::{Launcher, View};
+use sandbox_types::disk::io_error::AfterError;
 
-use super::Test;
-use super::answer::{Answer, Complaint};
+use super::answer::{Answer, Complaint, EMPTY};
 use super::dump::Dumps;
-use super::shell::{Cancel, End, NODE, Shell};
+use super::examination::Examination;
+use super::shell::{Cancel, End, NODE};
 use records::run::calls::{self, DATA, HOME, TEMPORARY};
 
 /// The state on which a check has run, if that check is crashed too.
-pub(super) struct FirstCrash {
-    pub(super) crashed: Crashed,
-    pub(super) kind: Arc<str>,
-}
+pub(super) type FirstCrash = Option<Arc<Job>>;
 
 /// One state to test.
 #[derive(Clone)]
 pub(super) struct Job {
     /// The timeline of the program, or that of a check after the first crash.
     pub(super) timeline: Arc<Timeline>,
+    pub(super) first: FirstCrash,
     pub(super) crashed: Crashed,
-    /// Number of the last acknowledgement before the first crash. Only `--dump` needs it.
-    pub(super) acknowledged: usize,
+    /// The kind of its crash point.
+    pub(super) kind: Arc<str>,
+    pub(super) after_error: Option<AfterError>,
+    /// Text that the check gets in place of the state's own output.
+    pub(super) output: Option<Vec<u8>>,
 }
 
 impl Job {
-    /// `first` is the state on which the check has run, if the timeline is that of a check.
-    pub(super) fn new(
-        timeline: &Arc<Timeline>,
-        crashed: &Crashed,
-        first: Option<&FirstCrash>,
-        dumps: Option<&Dumps>,
-    ) -> Job {
-        let first = first.map_or(crashed, |first| &first.crashed);
+    pub(super) fn new(timeline: &Arc<Timeline>, crashed: Crashed) -> Job {
         Job {
             timeline: timeline.clone(),
-            crashed: crashed.clone(),
-            acknowledged: dumps
-                .map_or(0, |dumps| dumps.acknowledgements.last_before(first.state())),
+            first: None,
+            crashed,
+            kind: "the end of the program".into(),
+            after_error: None,
+            output: None,
         }
+    }
+
+    pub(super) fn of(candidate: &Candidate<FirstCrash>) -> Job {
+        Job {
+            first: candidate.context.clone(),
+            kind: candidate.kind.clone(),
+            ..Job::new(&candidate.timeline, candidate.crashed.clone())
+        }
+    }
+
+    /// Returns the job for another state of the same timeline.
+    pub(super) fn at(&self, crashed: Crashed) -> Job {
+        Job {
+            crashed,
+            ..self.clone()
+        }
+    }
+
+    /// Returns the number of the last acknowledgement before the first crash.
+    pub(super) fn acknowledged(&self, acknowledgements: &Acknowledgements) -> usize {
+        let first = self.first.as_deref().unwrap_or(self);
+        acknowledgements.last_before(first.crashed.state())
     }
 }
 
@@ -64,18 +83,8 @@ pub(super) enum Tested {
     Cancelled,
 }
 
-/// The dump at an acknowledgement.
-enum Legal {
-    Digest(u64),
-    /// The dump fails there, so no state may give that result.
-    Failed,
-    Cancelled,
-}
-
 pub(super) struct Worker<'a> {
-    shell: &'a Shell,
-    timeline: &'a Arc<Timeline>,
-    dumps: Option<&'a Dumps>,
+    pub(super) examination: &'a Examination<'a>,
     launcher: Launcher,
     recorder: Arc<Recorder>,
     workspace: Workspace,
@@ -87,11 +96,10 @@ pub(super) struct Worker<'a> {
 impl<'a> Worker<'a> {
     /// Creates a worker in this new directory. Its first state copies the files of the setup.
     pub(super) fn new(
-        test: &'a Test<'a>,
-        timeline: &'a Arc<Timeline>,
-        dumps: Option<&'a Dumps>,
+        examination: &'a Examination<'a>,
         directory: &Path,
     ) -> io::Result<Worker<'a>> {
+        let Examination { test, timeline, .. } = *examination;
         let cluster = test.testbed.cluster;
         let shell = &test.shell;
         let mounted = directory.join(NODE.to_string());
@@ -110,12 +118,10 @@ impl<'a> Worker<'a> {
                 (work.clone(), shell.work.clone()),
             ],
             disk: Some(disk.syncs().seen_at(shell.disk.canonicalize()?)),
-            paths: None,
+            ..View::default()
         })?;
         Ok(Worker {
-            shell,
-            timeline,
-            dumps,
+            examination,
             launcher,
             recorder,
             workspace: Workspace::new(timeline, vec![disk.below().into(), work.clone()]),
@@ -131,24 +137,28 @@ impl<'a> Worker<'a> {
         limit: Duration,
         cancel: Cancel<'_>,
     ) -> io::Result<Tested> {
-        let (answer, recorded) = self.call(&job.timeline, &job.crashed, limit, cancel)?;
-        let has_passed = match (answer.end, self.dumps) {
-            (End::Cancelled, _) => None,
+        let (answer, recorded) = self.call(job, limit, cancel)?;
+        let has_passed = match (answer.end, self.examination.dumps) {
+            (End::Cancelled, _) => return Ok(Tested::Cancelled),
             (End::Late(_), _) => return Ok(Tested::Hung(answer.into_complaint())),
-            (End::Exited(_), None) => Some(answer.problem().is_none()),
-            (End::Exited(_), Some(dumps)) => {
-                self.is_legal(dumps, &answer, job.acknowledged, cancel)?
-            }
+            (_, None) => answer.problem().is_none(),
+            (_, Some(dumps)) => self.is_legal(dumps, &answer, job, cancel)?,
         };
 
-        Ok(match has_passed {
-            None => Tested::Cancelled,
-            Some(false) => Tested::Failed(answer.into_complaint()),
-            Some(true) => {
-                let recorded = recorded.filter(|it| it.early_end().is_none() && it.has_changes());
-                Tested::Passed(recorded.map(Arc::new))
-            }
+        Ok(if has_passed {
+            Tested::Passed(recorded)
+        } else if cancel() {
+            // The legal dumps may be missing.
+            Tested::Cancelled
+        } else {
+            Tested::Failed(answer.into_complaint())
         })
+    }
+
+    /// Does the same outside the time of the states.
+    pub(super) fn retest(&mut self, job: &Job) -> io::Result<Tested> {
+        let test = self.examination.test;
+        self.test(job, test.shell.limit, &|| test.is_interrupted())
     }
 
     /// Runs the check on a state, and fails the read with this number, from 1. Returns the end of the check, and its timeline
@@ -159,7 +169,7 @@ impl<'a> Worker<'a> {
         number: u32,
         limit: Duration,
         cancel: Cancel<'_>,
-    ) -> io::Result<Option<(End, Option<Timeline>)>> {
+    ) -> io::Result<Option<(End, Option<Arc<Timeline>>)>> {
         const OWNER: u64 = 1;
         let rule = Rule {
             trouble: Trouble::Fails(Call::Read, u64::from(number) - 1),
@@ -168,37 +178,43 @@ impl<'a> Worker<'a> {
 
         let earlier_errors = self.disk.affected(OWNER);
         self.disk.want(OWNER, Some(rule));
-        let called = self.call(&job.timeline, &job.crashed, limit, cancel);
+        let called = self.call(job, limit, cancel);
         self.disk.want(OWNER, None);
 
-        let (answer, recorded) = called?;
-        let changes = recorded.filter(|it| it.early_end().is_none() && it.has_changes());
+        let (answer, changes) = called?;
         Ok((self.disk.affected(OWNER) > earlier_errors).then_some((answer.end, changes)))
     }
 
-    /// Also returns the timeline of the check.
+    /// Also returns the timeline of the check, if the check has changed the data.
     fn call(
         &mut self,
-        timeline: &Arc<Timeline>,
-        crashed: &Crashed,
+        job: &Job,
         limit: Duration,
         cancel: Cancel<'_>,
-    ) -> io::Result<(Answer, Option<Timeline>)> {
+    ) -> io::Result<(Answer, Option<Arc<Timeline>>)> {
+        let crashed = &job.crashed;
         self.workspace.build(crashed)?;
+        if let Some(output) = &job.output {
+            fs::write(self.work.join(calls::OUTPUT), output)?;
+        }
         let output_before = self.stamps_of_output();
 
         self.workspace.record_with(&self.recorder, crashed);
-        let answer = self.shell.check(&self.launcher, limit, cancel, &mut |_| {});
+        let shell = &self.examination.test.shell;
+        let answer = shell.check(&self.launcher, limit, cancel, &mut |_| {});
         self.disk.forget_files()?;
-        let recorded = self.workspace.finish(&self.recorder, timeline, crashed);
+        let recorded = self
+            .workspace
+            .finish(&self.recorder, &job.timeline, crashed);
 
-        if self.stamps_of_output() != output_before {
+        if job.output.is_some() || self.stamps_of_output() != output_before {
             self.workspace.forget();
         }
         if recorded.as_ref().and_then(Timeline::early_end) == Some(recording::End::Unwritable) {
             return Err(io::ErrorKind::StorageFull.into());
         }
-        Ok((answer?, recorded))
+        let changes = recorded.filter(|it| it.early_end().is_none() && it.has_changes());
+        Ok((answer?, changes.map(Arc::new)))
     }
 
     /// Returns values that change if a check writes to the output or beside it.
@@ -209,75 +225,69 @@ impl<'a> Worker<'a> {
         })
     }
 
-    /// Compares a dump with that at the last acknowledgement, and with that at the next one. `None` if that is cancelled.
+    /// Compares a dump with that at the last acknowledgement, and with that at the next one.
     fn is_legal(
         &mut self,
         dumps: &Dumps,
         answer: &Answer,
-        acknowledged: usize,
+        job: &Job,
         cancel: Cancel<'_>,
-    ) -> io::Result<Option<bool>> {
-        if dumps.accepts_any_after(acknowledged) && answer.problem().is_none() {
-            return Ok(Some(true));
+    ) -> io::Result<bool> {
+        let numbers = self.legal_after(job);
+        if dumps.accepts_any_after(numbers[0]) && answer.problem().is_none() {
+            return Ok(true);
         }
 
         let digest = answer.digest();
-        let is_empty = answer.dump.is_empty() && answer.problem().is_none();
-        for number in dumps.legal_after(acknowledged) {
-            match self.legal(dumps, number, cancel)? {
-                Legal::Digest(legal) if legal == digest => return Ok(Some(true)),
-                // A new file without data says the same as a missing file.
-                Legal::Digest(legal)
-                    if is_empty && dumps.failure_at_start.get() == Some(&legal) =>
-                {
-                    return Ok(Some(true));
-                }
-                Legal::Digest(_) | Legal::Failed => {}
-                Legal::Cancelled => return Ok(None),
+        for number in numbers {
+            let legal = self.legal(dumps, number, cancel)?;
+            if legal == Some(digest) || digest == EMPTY && dumps.data_at(number) == Some(EMPTY) {
+                return Ok(true);
             }
         }
-        Ok(Some(false))
+        Ok(false)
     }
 
-    fn legal(&mut self, dumps: &Dumps, number: usize, cancel: Cancel<'_>) -> io::Result<Legal> {
+    /// Returns the numbers of the acknowledgements whose dumps are legal in a state. Nothing follows the end.
+    pub(super) fn legal_after(&self, job: &Job) -> [usize; 2] {
+        let acknowledgements = self.examination.acknowledgements;
+        let number = job.acknowledged(acknowledgements);
+        [number, (number + 1).min(acknowledgements.end())]
+    }
+
+    /// Returns the digest of the dump at an acknowledgement. `None` if the dump fails there, or is cancelled.
+    pub(super) fn legal(
+        &mut self,
+        dumps: &Dumps,
+        number: usize,
+        cancel: Cancel<'_>,
+    ) -> io::Result<Option<u64>> {
         if let Some(learned) = dumps.learned(number) {
-            return Ok(learned.map_or(Legal::Failed, Legal::Digest));
+            return Ok(learned);
         }
-        let answer = self.dump_at(dumps, number, cancel)?;
+        let answer = self.dump_at(number, cancel)?;
         let digest = answer.digest();
 
         // Before the program has created its data, the dump may fail. That same failure stays legal until the data exists.
         let is_legal = match answer.end {
-            End::Cancelled => return Ok(Legal::Cancelled),
+            End::Cancelled => return Ok(None),
+            End::TooLong => return Err(io::Error::other("a dump has more than 64 MiB")),
             End::Late(_) => false,
             End::Exited(_) if number == 0 || answer.problem().is_none() => true,
-            End::Exited(_) if number == dumps.acknowledgements.end() => false,
-            End::Exited(_) => match self.legal(dumps, 0, cancel)? {
-                Legal::Digest(first) => first == digest,
-                Legal::Failed => false,
-                Legal::Cancelled => return Ok(Legal::Cancelled),
-            },
+            End::Exited(_) if number == self.examination.acknowledgements.end() => false,
+            End::Exited(_) => self.legal(dumps, 0, cancel)? == Some(digest),
         };
         if number == 0 && answer.problem().is_some() && answer.dump.is_empty() {
             dumps.failure_at_start.get_or_init(|| digest);
         }
         dumps.learn(number, is_legal.then_some(digest));
-        Ok(if is_legal {
-            Legal::Digest(digest)
-        } else {
-            Legal::Failed
-        })
+        Ok(is_legal.then_some(digest))
     }
 
     /// Runs the dump on the files that the program had at an acknowledgement.
-    pub(super) fn dump_at(
-        &mut self,
-        dumps: &Dumps,
-        number: usize,
-        cancel: Cancel<'_>,
-    ) -> io::Result<Answer> {
-        let files = dumps.acknowledgements.files_at(number, self.timeline);
-        let (answer, _) = self.call(self.timeline, &files, self.shell.limit, cancel)?;
+    pub(super) fn dump_at(&mut self, number: usize, cancel: Cancel<'_>) -> io::Result<Answer> {
+        let job = self.examination.job_at(number);
+        let (answer, _) = self.call(&job, self.examination.test.shell.limit, cancel)?;
         Ok(answer)
     }
 

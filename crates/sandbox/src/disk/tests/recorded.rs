@@ -101,7 +101,7 @@ fn slow_a_state_that_loses_everything_has_the_files_that_a_real_power_loss_leave
         assert_eq!(timeline.early_end(), None, "seed {seed}");
         let state = directory.path().join("state");
         let mut workspace = Workspace::new(&timeline, vec![state.clone()]);
-        let crashed = choice(&timeline).power_loss_after_last_write(&timeline);
+        let crashed = choice(&timeline).power_loss_after_last(&timeline, |_| true);
         workspace.build(&crashed.unwrap()).unwrap();
 
         disk.lose_power(Loss::All, 0).unwrap();

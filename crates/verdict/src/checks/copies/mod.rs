@@ -20,7 +20,7 @@ use std::sync::OnceLock;
 
 use checker::{AnomalyKind, Event, Kind, Valid};
 use workloads::allowances::When;
-use workloads::ledger::Ledger;
+use workloads::ledger::{self, Ledger};
 
 use crate::checks::catalogue::{self, Check};
 use crate::checks::{Input, Output, counted_failures};
@@ -255,7 +255,9 @@ impl<'a> FirstRun<'a> {
             let has_load = number > 0;
             let run = self.continued(past.clone(), state, events, &copy.ending)?;
             let mut rows = [&OF_DATA[..], &OF_PROGRAMS].concat();
-            let has_new_writes = has_load || !copy.earlier_events.is_empty();
+            let mut earlier = copy.earlier_events.iter();
+            let has_new_writes =
+                has_load || earlier.any(|event| !ledger::writes(event, event).is_empty());
             let is_trusted = self.trusts_workload(has_new_writes, copy);
             if !is_trusted {
                 rows.retain(|row| {

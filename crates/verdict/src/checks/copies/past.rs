@@ -13,6 +13,7 @@ use workloads::allowances::When;
 use workloads::ledger;
 
 use super::FirstRun;
+use super::continued::is_load;
 use crate::checks::failovers;
 use records::run::backups::Backup;
 use records::run::calls;
@@ -55,6 +56,25 @@ impl Past {
                 });
             }
         }
+    }
+
+    /// Returns the invocations of those first reads of a copy that show a write which no client had seen succeed.
+    pub fn reads_of_unknown_writes(&self, events: &[Event]) -> Vec<u64> {
+        let unknown = self.events.iter().filter(|event| event.kind == Kind::Info);
+        let writes = unknown.flat_map(|end| ledger::writes(end, end));
+        let values: HashSet<_> = writes.map(|(key, effect)| (key, effect.value())).collect();
+
+        let load = events.iter().position(is_load).unwrap_or(events.len());
+        let mut reads = Vec::new();
+        for (end, key, found) in final_reads(&events[..load]) {
+            let newest = found.as_array().and_then(|list| list.last());
+            if values.contains(&(key, newest.unwrap_or(found).as_i64())) {
+                let mut earlier = events[..end.index as usize].iter();
+                let invocation = earlier.rfind(|event| event.process == end.process);
+                reads.extend(invocation.map(|event| event.index));
+            }
+        }
+        reads
     }
 
     fn push(&mut self, mut event: Event) {
@@ -132,15 +152,16 @@ fn part_before(cut: &Cut, operation: &Operation) -> Option<Part> {
     }
 }
 
-/// Returns the events of a copy that come before its own crash, without its final reads. A recovery may show changes that it
-/// has not synced yet, and nobody was promised those.
-pub fn events_before(events: &[Event], cut: &Cut) -> Vec<Event> {
+/// Returns the events of a copy that come before its own crash. Of its final reads, it keeps those with the invocations `reads`,
+/// because a value that a client has read must survive. The other final reads show only what the past demands anyway.
+pub fn events_before(events: &[Event], cut: &Cut, reads: &[u64]) -> Vec<Event> {
     let Ok(history) = History::new(events.iter().cloned()) else {
         return Vec::new();
     };
     events_of(&history, 0, |operation| {
         let is_load = !history.is_final(operation) && !calls::is_call(history.verb(operation));
-        part_before(cut, operation).filter(|_| is_load)
+        let is_promise = reads.contains(&(operation.invoke() as u64));
+        part_before(cut, operation).filter(|part| is_load || is_promise && *part == Part::Whole)
     })
 }
 

@@ -172,6 +172,39 @@ fn a_copy_passes_only_with_the_state_before_or_after_the_open_transaction() {
 }
 
 #[test]
+fn an_interrupted_transaction_that_a_copy_has_shown_must_survive_the_next_crash() {
+    for seed in 0..20 {
+        let rng = &mut StdRng::seed_from_u64(seed);
+        let (run, versions) = appends(rng);
+        let open = rng.random_range(1..7);
+        let copy_with =
+            |has_it: bool| copy_with_lists(open, &versions[open as usize + usize::from(has_it)]);
+
+        for case in 0..8 {
+            let [was_shown, was_answered, has_survived] = [1, 2, 4].map(|bit| case & bit != 0);
+            let mut earlier = *copy_with(was_shown).run.unwrap();
+            for (index, event) in (0..).zip(&mut earlier.events) {
+                event.index = index;
+            }
+            let past = first(&run).before_state(&state(open), &earlier);
+            let reads = past.reads_of_unknown_writes(&earlier.events);
+
+            let cut = Cut {
+                invoked_before: 1,
+                open: Vec::from_iter((!was_answered).then_some(0)),
+            };
+            let mut second = copy_with(has_survived);
+            second.run.as_mut().unwrap().earlier_events =
+                events_before(&earlier.events, &cut, &reads);
+
+            let has_failed = first(&run).judge_state(&state(open), &second).has_failed();
+            let is_lost = was_shown && was_answered && !has_survived;
+            assert_eq!(has_failed, is_lost, "seed {seed}, case {case}");
+        }
+    }
+}
+
+#[test]
 fn a_restore_may_go_beyond_its_backup_and_may_lag_only_if_promised() {
     let (run, versions) = appends(&mut StdRng::seed_from_u64(1));
     for (version, lists) in versions.iter().enumerate() {

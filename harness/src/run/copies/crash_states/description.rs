@@ -1,9 +1,10 @@
-//! Turns a state of a recording into its record.
+//! Turns a state of a recording into its record, which has the cause if the state has failed.
 
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use checker::Event;
-use recording::{Crashed, Description, Timeline};
+use recording::{Crashed, Description, Retest, Timeline, find_cause};
 use sandbox_types::disk::DiskCall;
 use sandbox_types::disk::crash::{CallKind, CrashCause};
 use workloads::ledger::{self, Effect};
@@ -21,6 +22,8 @@ pub(in crate::run) struct EarlierCopy {
     pub(in crate::run) state: CrashState,
     pub(in crate::run) cut: Cut,
     pub(in crate::run) events: Vec<Event>,
+    /// The invocations of its reads that have promised a write which nobody had acknowledged.
+    pub(in crate::run) promising_reads: Vec<u64>,
     /// True if it has started on the files of an unfinished or unsynced first start, before any acknowledgement.
     pub(in crate::run) has_nothing_at_stake: bool,
 }
@@ -46,7 +49,7 @@ impl Source {
     }
 
     /// Names the operation that its history invokes at an index: `the write of 1 to k1`.
-    pub(in crate::run) fn operation(&self, run: &StoredRun, index: u64) -> String {
+    fn operation(&self, run: &StoredRun, index: u64) -> String {
         let Some(invocation) = self.event(run, index) else {
             return "an operation".into();
         };
@@ -125,6 +128,25 @@ impl Source {
                 after_error: None,
             }),
         }
+    }
+
+    /// Returns the simplest state that fails like this one, and the cause. No retest begins after `limit`.
+    pub(in crate::run) async fn search_cause(
+        &self,
+        run: &StoredRun,
+        failed: &Crashed,
+        limit: Duration,
+        mut retest: impl AsyncFnMut(&Crashed) -> Option<Retest>,
+    ) -> (Crashed, CrashCause) {
+        let deadline = Instant::now() + limit;
+        let in_time = async |crashed: &Crashed| {
+            if Instant::now() > deadline {
+                return None;
+            }
+            retest(crashed).await
+        };
+        let operations = |index| self.operation(run, index);
+        find_cause(&self.timeline, failed.state(), &operations, in_time).await
     }
 
     /// Adds the last calls and the cause to the description of a failed state.

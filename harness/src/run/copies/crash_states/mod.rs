@@ -11,6 +11,8 @@ pub(in crate::run) mod description;
 mod examination;
 pub mod failed;
 mod repeat;
+pub(in crate::run) mod tally;
+pub(in crate::run) mod triage;
 mod trial;
 
 use std::sync::Arc;

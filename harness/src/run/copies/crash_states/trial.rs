@@ -14,6 +14,7 @@ use super::SAMPLE;
 use super::description::{EarlierCopy, Source};
 use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
+use crate::run::final_reads::may_be_stale;
 use cluster::copies::Files;
 use records::node::NodeId;
 use records::run::calls;
@@ -57,6 +58,8 @@ pub(super) struct Trial {
     pub(super) judgement: Judgement,
     /// The recording of the copy.
     timeline: Option<Timeline>,
+    /// See [`EarlierCopy::promising_reads`].
+    promising_reads: Vec<u64>,
     /// True if the crash concerns the first start, and comes before any acknowledgement.
     pub(super) has_nothing_at_stake: bool,
     /// Time from the start of the copy to its end.
@@ -116,6 +119,7 @@ impl Trial {
                 state: self.state,
                 cut: run.cut?,
                 events: run.events,
+                promising_reads: self.promising_reads,
                 has_nothing_at_stake: self.has_nothing_at_stake,
             })),
         })
@@ -187,7 +191,7 @@ impl<'a> Bench<'a> {
             },
             Some(earlier) => CopyRun {
                 cut: Some(earlier.cut.clone()),
-                earlier_events: events_before(&earlier.events, &cut),
+                earlier_events: events_before(&earlier.events, &cut, &earlier.promising_reads),
                 ..CopyRun::default()
             },
         };
@@ -238,12 +242,14 @@ impl<'a> Bench<'a> {
         }
 
         let no_run = CopyRun::default();
-        let judgement = first.judge(
-            &past,
-            Some(&state),
-            &result,
-            result.run.as_deref().unwrap_or(&no_run),
-        );
+        let run = result.run.as_deref().unwrap_or(&no_run);
+        let judgement = first.judge(&past, Some(&state), &result, run);
+
+        let plan = self.copies.first.plan;
+        let mut promising_reads = Vec::new();
+        if plan.keeps_writes_through_crash() && !may_be_stale(plan) {
+            promising_reads = past.reads_of_unknown_writes(&run.events);
+        }
         debug!(
             "a state took {:.1?} to build, {took:.1?} to run, and {:.1?} to judge",
             began - asked,
@@ -254,6 +260,7 @@ impl<'a> Bench<'a> {
             result,
             judgement,
             timeline,
+            promising_reads,
             has_nothing_at_stake: Bench::has_nothing_at_stake(source, crashed),
             took,
         })

@@ -99,10 +99,11 @@ impl CallKinds {
     }
 
     /// Returns true if a call of another run is the one that an error aims at. Threads may have changed the order of the calls,
-    /// and a temporary file or its directory may have another name.
+    /// and a file, its directory or both may have other names.
     pub(super) fn is_hit(&self, aim: &Aim, kind: &StepKind, earlier_calls: u32) -> bool {
         let has_new_name = !self.patterns.contains(&kind.files);
-        let is_similar = any_beside(&kind.files) == any_beside(&aim.kind.files)
+        let is_similar = earlier_calls == aim.earlier_calls
+            || any_beside(&kind.files) == any_beside(&aim.kind.files)
             || Path::new(&kind.files).file_name() == Path::new(&aim.kind.files).file_name();
         let is_same_file = kind.files == aim.kind.files || has_new_name && is_similar;
 
@@ -180,6 +181,9 @@ mod tests {
         let aim = &kinds.rounds()[0][0];
         assert!(kinds.is_hit(aim, &kind(DiskCall::Sync, "tmpb/next"), 0));
         assert!(!kinds.is_hit(aim, &kind(DiskCall::Sync, "zone/next"), 0));
+
+        assert!(kinds.is_hit(aim, &kind(DiskCall::Sync, "tmpb/other"), 0));
+        assert!(!kinds.is_hit(aim, &kind(DiskCall::Sync, "tmpb/other"), 1));
     }
 
     #[test]

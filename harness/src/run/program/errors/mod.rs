@@ -9,14 +9,14 @@ mod rerun;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use recording::{Candidate, Choice, Outcome, Survivors, Timeline, Turn, Wanted};
+use recording::{Choice, Outcome, Survivors, Timeline};
 use sandbox_types::disk::io_error::{AfterError, IoError};
 
 use super::examination::Examination;
-use super::failures::{Failures, Found, State};
+use super::failures::Failures;
 use super::gaps::Gap;
 use super::shell::End;
 use super::worker::{FirstCrash, Job, Tested, Worker};
@@ -26,7 +26,6 @@ use kinds::Aim;
 use records::result::not_tested::NotTested;
 use records::run::crash_states::TestedErrors;
 use rerun::Rerun;
-use stdx::sync::lock;
 
 pub(super) use kinds::CallKinds;
 
@@ -43,36 +42,38 @@ const MOST_READS: u32 = 64;
 /// Kind of the crash point at the end of a command.
 const AFTER_ERROR: &str = "the end after an I/O error";
 
-type Turns = Choice<Option<Arc<FirstCrash>>>;
-
 /// The tests with errors, and their counts so far.
 pub(super) struct ErrorTests<'a> {
     examination: &'a Examination<'a>,
-    found: &'a mut Found,
+    failures: &'a mut Failures,
     began: Instant,
+    /// The first error after which a command had to be killed. The run is unknown then, so later commands get no time to wait.
+    hung_after: Option<AfterError>,
     pub(super) tested: TestedErrors,
-    /// Number of the failed states.
-    pub(super) failed: usize,
 }
 
 impl<'a> ErrorTests<'a> {
-    pub(super) fn new(examination: &'a Examination<'a>, found: &'a mut Found) -> ErrorTests<'a> {
+    pub(super) fn new(
+        examination: &'a Examination<'a>,
+        failures: &'a mut Failures,
+    ) -> ErrorTests<'a> {
         ErrorTests {
             examination,
-            found,
+            failures,
             began: Instant::now(),
+            hung_after: None,
             tested: TestedErrors::default(),
-            failed: 0,
         }
     }
 
-    /// `worker` has the states of the first run. It is `None` if the check fails on the files that it leaves. Returns the
-    /// reason against a valid run, if there is one.
+    /// `worker` has the states of the first run. It is `None` if the check fails on the files that it leaves. Adds the
+    /// reasons against a valid run to `gaps`.
     pub(super) fn run(
         &mut self,
-        worker: Option<&Mutex<Worker<'_>>>,
+        worker: Option<&mut Worker<'_>>,
+        gaps: &mut Vec<Gap>,
         not_tested: &mut Vec<NotTested>,
-    ) -> io::Result<Option<Gap>> {
+    ) -> io::Result<()> {
         let test = self.examination.test;
         let rounds = self.examination.course.calls.rounds();
         let all = rounds[0].len();
@@ -84,12 +85,20 @@ impl<'a> ErrorTests<'a> {
         let mut hit = BTreeSet::new();
         for (done, aim) in rounds[0].iter().enumerate() {
             if self.must_stop(!test.options.program.tests_every_kind) {
-                return Ok(Some(Gap::UntestedErrors {
-                    untested: all - done,
-                    all,
-                }));
+                let untested = all - done;
+                gaps.extend(self.hung_after.take().map(Gap::HungAfterError));
+                gaps.push(Gap::UntestedErrors { untested, all });
+                return Ok(());
             }
-            hit.extend(self.inject(aim)?.then_some(&aim.kind));
+
+            // Threads or timers may have moved the calls of this kind to an earlier place.
+            let first = Aim {
+                earlier_calls: 0,
+                ..aim.clone()
+            };
+            if self.inject(aim)? || !hit.contains(&aim.kind) && self.inject(&first)? {
+                hit.insert(&aim.kind);
+            }
             self.tested.kinds = hit.len();
         }
 
@@ -109,21 +118,19 @@ impl<'a> ErrorTests<'a> {
 
         let kinds = BTreeSet::from_iter(rounds[0].iter().map(|aim| &aim.kind));
         if let Some(missed) = kinds.difference(&hit).next() {
-            not_tested.push(NotTested::IoErrors {
-                reason: format!(
-                    "{} of calls, such as '{}', did not come when the program ran again",
-                    counted(kinds.len() - hit.len(), "kind"),
-                    missed.to_string().escape_debug()
-                ),
+            gaps.push(Gap::MissedErrors {
+                kinds: kinds.len() - hit.len(),
+                example: missed.to_string(),
             });
         }
-        Ok(hit.is_empty().then_some(Gap::NoErrorCame))
+        gaps.extend(self.hung_after.take().map(Gap::HungAfterError));
+        Ok(())
     }
 
     fn must_stop(&self, has_time_limit: bool) -> bool {
         let test = self.examination.test;
         let is_late = has_time_limit && self.began.elapsed() > test.testbed.plan.stimulus.time;
-        is_late || test.is_interrupted() || self.found.has_hung()
+        is_late || test.is_interrupted() || self.failures.has_hung
     }
 
     /// Runs the program with one error, and tests its states. Returns false if the error has not come.
@@ -131,9 +138,17 @@ impl<'a> ErrorTests<'a> {
         let cluster = self.examination.test.testbed.cluster;
         let directory = cluster.recording_directory().join("error");
 
-        let rerun = rerun::run(self.examination, aim, &directory)?;
+        let mut wait = Duration::ZERO;
+        if self.hung_after.is_none() && !self.examination.course.is_out_of_time {
+            wait = self.examination.test.testbed.plan.stimulus.time;
+        }
+
+        let rerun = rerun::run(self.examination, aim, wait, &directory)?;
         let has_come = rerun.is_some();
         if let Some(rerun) = rerun {
+            if rerun.is_killed {
+                self.hung_after.get_or_insert(rerun.after_error.clone());
+            }
             self.tested.runs += 1;
             self.test_states(&rerun, &directory.join("worker"))?;
         }
@@ -143,20 +158,17 @@ impl<'a> ErrorTests<'a> {
     }
 
     fn test_states(&mut self, rerun: &Rerun, directory: &Path) -> io::Result<()> {
-        let Rerun {
-            timeline,
-            after_error,
-        } = rerun;
+        let timeline = &rerun.timeline;
         let examination = Examination {
             timeline,
-            late_lines: None,
+            acknowledgements: &self.examination.test.shell.acknowledgements(timeline)?,
             ..*self.examination
         };
-        let worker = Mutex::new(Worker::new(examination.test, timeline, None, directory)?);
+        let worker = &mut Worker::new(&examination, directory)?;
 
         // If the final files are wrong, the crash states only repeat that failure.
-        let end = final_state(timeline, None, after_error.clone());
-        if self.test(&examination, &worker, &end)? != Outcome::Passed {
+        let end = final_state(timeline, None, rerun.after_error.clone());
+        if self.test(worker, end)? != Outcome::Passed {
             return Ok(());
         }
 
@@ -164,85 +176,40 @@ impl<'a> ErrorTests<'a> {
         let mut turns = self.turns(timeline);
         for tested in 0..MOST_STATES {
             let is_late = tested >= FEWEST_STATES && began.elapsed() > TIME_OF_STATES;
-            let Some(candidate) = self.next(&mut turns).filter(|_| !is_late) else {
+            let has_time = !is_late && !self.must_stop(false);
+            let Some(candidate) = turns.next(false).filter(|_| has_time) else {
                 break;
             };
 
-            let state = State {
-                after_error: Some(after_error.clone()),
-                ..State::of(&candidate)
-            };
-            let outcome = self.test(&examination, &worker, &state)?;
-            turns.report(&candidate, outcome);
+            let mut job = Job::of(&candidate);
+            job.after_error = Some(rerun.after_error.clone());
+            turns.report(&candidate, self.test(worker, job)?);
         }
         Ok(())
     }
 
-    fn turns(&self, timeline: &Arc<Timeline>) -> Turns {
+    fn turns(&self, timeline: &Arc<Timeline>) -> Choice<FirstCrash> {
         let plan = self.examination.test.testbed.plan;
         let seed = plan.stimulus.seed.wrapping_add(self.tested.runs as u64);
         Choice::new(timeline, None, rules(plan), seed, Default::default())
     }
 
-    fn next(&self, turns: &mut Turns) -> Option<Candidate<Option<Arc<FirstCrash>>>> {
-        let wanted = Wanted {
-            only_new: false,
-            second_crashes: false,
-        };
-        while !self.must_stop(false) {
-            match turns.turn(wanted) {
-                Turn::State(candidate) => return Some(*candidate),
-                Turn::Skipped => {}
-                Turn::Over => break,
-            }
-        }
-        None
-    }
-
-    fn test(
-        &mut self,
-        examination: &Examination<'_>,
-        worker: &Mutex<Worker<'_>>,
-        state: &State,
-    ) -> io::Result<Outcome> {
-        let test = examination.test;
-        let job = Job::new(&state.timeline, &state.crashed, None, None);
-        let tested = lock(worker).test(&job, test.shell.limit, &|| test.is_interrupted())?;
+    fn test(&mut self, worker: &mut Worker<'_>, job: Job) -> io::Result<Outcome> {
+        let tested = worker.retest(&job)?;
         self.tested.states += 1;
-
-        let mut failures = Failures::new(examination, worker, self.found);
-        match tested {
-            Tested::Passed(_) => Ok(Outcome::Passed),
-            Tested::Cancelled => Ok(Outcome::Undecided),
-            Tested::Hung(complaint) => failures
-                .keep_hung(state, complaint)
-                .map(|()| Outcome::Undecided),
-            Tested::Failed(complaint) => {
-                let is_confirmed = match failures.unless_repeated(state, complaint) {
-                    Some(suspect) => failures.investigate(state, suspect)?,
-                    None => true,
-                };
-                self.failed += usize::from(is_confirmed);
-                Ok(Outcome::Failed)
-            }
-        }
+        self.failures.take(worker, job, tested)
     }
 
     /// Fails the reads of the check in turn: on the final files, and after kills at different kinds of crash points.
-    fn fail_reads(&mut self, worker: &Mutex<Worker<'_>>) -> io::Result<()> {
+    fn fail_reads(&mut self, worker: &mut Worker<'_>) -> io::Result<()> {
         let timeline = self.examination.timeline;
-        let mut crashes = vec![FirstCrash {
-            crashed: timeline.final_files(),
-            kind: "the end of the program".into(),
-        }];
+        let mut crashes = vec![Job::new(timeline, timeline.final_files())];
 
         let mut turns = self.turns(timeline);
         for _ in 0..MOST_STATES {
-            let kill = self
-                .next(&mut turns)
-                .filter(|state| state.survivors == Survivors::Everything);
-            crashes
-                .extend(kill.map(|Candidate { crashed, kind, .. }| FirstCrash { crashed, kind }));
+            let state = turns.next(false);
+            let kill = state.filter(|state| state.survivors == Survivors::Everything);
+            crashes.extend(kill.as_ref().map(Job::of));
         }
 
         for (number, first) in crashes.into_iter().take(MOST_RECOVERIES).enumerate() {
@@ -253,30 +220,22 @@ impl<'a> ErrorTests<'a> {
         Ok(())
     }
 
-    fn fail_reads_after(
-        &mut self,
-        first: &Arc<FirstCrash>,
-        worker: &Mutex<Worker<'_>>,
-    ) -> io::Result<()> {
+    fn fail_reads_after(&mut self, first: &Arc<Job>, worker: &mut Worker<'_>) -> io::Result<()> {
         let examination = self.examination;
         let test = examination.test;
-        let job = Job::new(examination.timeline, &first.crashed, None, None);
         let cancel = &|| test.is_interrupted();
 
         // A state that fails without an error says nothing about errors.
-        if !matches!(
-            lock(worker).test(&job, test.shell.limit, cancel)?,
-            Tested::Passed(_)
-        ) {
+        if !matches!(worker.retest(first)?, Tested::Passed(_)) {
             return Ok(());
         }
 
-        let limit = test
-            .shell
-            .limit
-            .min(rerun::patience(examination.course.check_time));
         for number in 1..=MOST_READS {
-            let failed = lock(worker).fail_read(&job, number, limit, cancel)?;
+            let mut limit = test.shell.limit;
+            if self.hung_after.is_some() {
+                limit = limit.min(rerun::patience(examination.course.check_time));
+            }
+            let failed = worker.fail_read(first, number, limit, cancel)?;
             let Some((end, changes)) = failed.filter(|(end, _)| *end != End::Cancelled) else {
                 break;
             };
@@ -287,9 +246,14 @@ impl<'a> ErrorTests<'a> {
                 ending: end.after_error(),
                 is_final: true,
             };
+            if matches!(end, End::Late(_)) {
+                self.hung_after.get_or_insert(after_error.clone());
+            }
             if let Some(changes) = changes {
-                let state = final_state(&Arc::new(changes), Some(first.clone()), after_error);
-                self.test(examination, worker, &state)?;
+                self.test(
+                    worker,
+                    final_state(&changes, Some(first.clone()), after_error),
+                )?;
             }
             if self.must_stop(number > 1) {
                 break;
@@ -300,19 +264,12 @@ impl<'a> ErrorTests<'a> {
 }
 
 /// Returns the files that a command has left after an error.
-fn final_state(
-    timeline: &Arc<Timeline>,
-    context: Option<Arc<FirstCrash>>,
-    after_error: AfterError,
-) -> State {
-    State {
-        timeline: timeline.clone(),
-        context,
-        crashed: timeline.final_files(),
+fn final_state(timeline: &Arc<Timeline>, first: FirstCrash, mut after_error: AfterError) -> Job {
+    after_error.is_final = true;
+    Job {
+        first,
         kind: AFTER_ERROR.into(),
-        after_error: Some(AfterError {
-            is_final: true,
-            ..after_error
-        }),
+        after_error: Some(after_error),
+        ..Job::new(timeline, timeline.final_files())
     }
 }

@@ -18,7 +18,7 @@ use crate::run::program::shell::{End, NODE, follow};
 use records::run::calls::{self, DATA};
 use stdx::sync::lock;
 
-/// Factor by which a run with an error may be slower than the first run. A program may wait for free space for ever.
+/// Factor by which a run with an error may be slower than the first run, before a full disk gets free space again.
 const PATIENCE: u32 = 5;
 /// Time that such a run gets in addition.
 const MORE_PATIENCE: Duration = Duration::from_secs(2);
@@ -28,17 +28,21 @@ pub(super) struct Rerun {
     /// Its crash points begin at the error.
     pub(super) timeline: Arc<Timeline>,
     pub(super) after_error: AfterError,
+    /// True if the program was still at work at its time limit.
+    pub(super) is_killed: bool,
 }
 
-/// Returns the time limit of a command with an error, if the command has taken this long without one.
+/// Returns the time in which a command with an error ends, unless it waits. It has taken `usual` without an error.
 pub(super) fn patience(usual: Duration) -> Duration {
     PATIENCE * usual + MORE_PATIENCE
 }
 
 /// Runs the program in a new directory. `None` if the error has not come, or if the user has interrupted the run.
+/// `wait` is the time that a program gets which waits after its error, as before a retry.
 pub(super) fn run(
     examination: &Examination<'_>,
     aim: &Aim,
+    wait: Duration,
     directory: &Path,
 ) -> io::Result<Option<Rerun>> {
     let test = examination.test;
@@ -71,20 +75,23 @@ pub(super) fn run(
         directories: vec![(data, shell.disk.clone()), (work, shell.work.clone())],
         disk: Some(disk.syncs().seen_at(shell.disk.canonicalize()?)),
         paths: None,
+        terminal: Some(shell.output()?),
     })?;
     let limit = patience(examination.course.program_time);
-    let deadline = Instant::now() + limit;
+    let deadline = Instant::now() + limit + wait;
     let input = test.options.program.input.stdio()?;
 
     let mut launched = launcher.start(shell.program(), input, true)?;
-    let end = follow(
-        &mut launched,
-        limit,
-        &|| test.is_interrupted(),
-        &mut |_, _| {},
-    )?;
+    let cancel = &|| test.is_interrupted();
+    let mut end = follow(&mut launched, limit, cancel, &mut |_, _| {})?;
+    if matches!(end, End::Late(_)) {
+        // A program may rightly wait for free space for ever.
+        disk.want(OWNER, None);
+        end = follow(&mut launched, wait, cancel, &mut |_, _| {})?;
+    }
     if end.code().is_some() {
-        test.await_orphans(&mut launched, &recorder, deadline, &mut |_, _| {})?;
+        let cut_off = test.await_orphans(&mut launched, &recorder, deadline, &mut |_, _| {})?;
+        end = cut_off.unwrap_or(end);
     }
     launched.kill()?;
 
@@ -110,6 +117,7 @@ pub(super) fn run(
                 ending: end.after_error(),
                 is_final: false,
             },
+            is_killed: matches!(end, End::Late(_)),
         }))
 }
 

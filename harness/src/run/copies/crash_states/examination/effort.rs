@@ -9,7 +9,7 @@
 //!
 //! Copies with writes get about 25 % of the time, plus the short loads on torn states. The crash points of a copy that
 //! has passed join the choice for every fourth turn, and a power loss after its last acknowledged write is tested at
-//! once. There is no third crash.
+//! once. So is a power loss after it has shown a write that the first crash had interrupted. There is no third crash.
 
 use std::time::Duration;
 
@@ -102,7 +102,7 @@ impl Examination<'_> {
             && self
                 .loaded_kinds
                 .insert((candidate.kind.clone(), candidate.survivors));
-        (is_first || self.file.tested.is_multiple_of(LOAD_EVERY)).then_some(Load::SHORT)
+        (is_first || self.tally.file.tested.is_multiple_of(LOAD_EVERY)).then_some(Load::SHORT)
     }
 
     /// Long loads are counted by themselves too, so that the short loads on torn states cannot crowd them out.

@@ -2,15 +2,13 @@
 
 use std::time::Instant;
 
-use recording::{Crashed, Retest, find_cause};
+use recording::{Crashed, Retest};
 
-use super::{Examination, Signature};
+use super::Examination;
+use crate::run::copies::crash_states::triage::Signature;
 use crate::run::copies::crash_states::trial::{Attempt, Bench, Halt, Trial};
-use records::run::crash_states::{Crash, StartedState};
+use records::run::crash_states::StartedState;
 use verdict::failures::{Class, Symptom};
-
-/// Most searches for the cause of one signature. A search may end at a state that is kept already, and hide another bug.
-const MOST_SEARCHES: u32 = 3;
 
 impl Examination<'_> {
     /// Returns true if the store itself keeps a copy from coming back after a crash in its first start.
@@ -26,47 +24,20 @@ impl Examination<'_> {
 
     pub(super) fn signature(&self, trial: &Trial) -> Signature {
         let known = &self.bench.copies.options.known;
-        let is_known = !known.entries.is_empty()
-            && known.excuses(&self.bench.first.events_of(&trial.state, &trial.judgement));
-        Signature {
-            symptoms: trial.judgement.symptoms(),
-            crash: trial.state.crash,
-            is_known,
-        }
+        Signature::of(self.bench.first, known, &trial.state, &trial.judgement)
     }
 
-    fn is_kept(&self, signature: &Signature) -> bool {
-        let is_alike = |kept: &Signature| {
-            kept.crash == signature.crash && (signature.is_known || !kept.is_known)
-        };
-        let kept = self
-            .kept
-            .iter()
-            .map(|(kept, _)| kept)
-            .filter(|kept| is_alike(kept));
-        let symptoms = Vec::from_iter(kept.flat_map(|kept| &kept.symptoms));
-        signature
-            .symptoms
-            .iter()
-            .all(|symptom| symptoms.contains(&symptom))
-    }
-
-    /// Returns true if a kill at the point of a failed power loss fails as a kept kill does. Such states must not use up the
-    /// searches, because a missing fsync elsewhere may have the same symptom.
+    /// Returns true if a kill at the point of a failed power loss fails as a kept kill does.
     async fn repeats_kept_kill(
         &mut self,
         attempt: Attempt<'_>,
         failed: &Signature,
     ) -> Result<bool, Halt> {
-        let of_kill = Signature {
-            crash: Crash::Kill,
-            ..failed.clone()
-        };
         let kill = attempt
             .source
             .timeline
             .kill_instead_of(attempt.crashed.state());
-        let Some(kill) = kill.filter(|_| self.is_kept(&of_kill)) else {
+        let Some(kill) = kill.filter(|_| self.triage.has_kill_like(failed)) else {
             return Ok(false);
         };
 
@@ -86,7 +57,7 @@ impl Examination<'_> {
     ) -> Result<(), Halt> {
         if trial.has_nothing_at_stake && !self.fails_first_start(&trial) {
             let words = trial.judgement.words().unwrap_or_default();
-            self.file.first_start.get_or_insert(format!(
+            self.tally.file.first_start.get_or_insert(format!(
                 "after {}, {}",
                 trial.state,
                 Bench::without_logs(&words)
@@ -94,11 +65,9 @@ impl Examination<'_> {
             return Ok(());
         }
 
-        self.coverage.failed += 1;
+        self.tally.coverage.failed += 1;
         let signature = self.signature(&trial);
-        let is_kept = self.is_kept(&signature);
-        let searches = *self.searches.entry(signature.clone()).or_default();
-        if is_kept || searches >= MOST_SEARCHES {
+        if !self.triage.needs_search(&signature, &trial.state) {
             return Ok(());
         }
         let number = trial.state.number;
@@ -106,7 +75,13 @@ impl Examination<'_> {
         if self.repeats_kept_kill(attempt, &signature).await? {
             return Ok(());
         }
-        self.searches.insert(signature.clone(), searches + 1);
+        if self.triage.begin_search(&signature, &trial.state) {
+            let progress = self.bench.copies.first.progress;
+            progress.say(&format!(
+                "found a failure after {}; searching for the cause",
+                trial.state
+            ));
+        }
 
         let began = Instant::now();
         let (crashed, cause) = if signature.is_known && self.bench.copies.first.plan.is_aimed() {
@@ -116,6 +91,7 @@ impl Examination<'_> {
             (crashed, Some(cause))
         };
         self.spent.beside_budget += began.elapsed();
+        self.triage.search_time += began.elapsed();
 
         let run = self.bench.first.run();
         let mut state = attempt.source.describe(run, &crashed, number, attempt.kind);
@@ -123,10 +99,10 @@ impl Examination<'_> {
         state.late_nodes = trial.state.late_nodes;
         trial.state = state.clone();
         let signature = self.signature(&trial);
-        if !self.is_kept(&signature) {
+        if self.triage.keep(&signature, &state) {
             self.bench.keep_files(&crashed, &state)?;
-            self.kept.push((signature, state.clone()));
-            self.file.copies.push(StartedState {
+            self.kept.push(state.clone());
+            self.tally.file.copies.push(StartedState {
                 state,
                 result: trial.result,
             });
@@ -138,11 +114,7 @@ impl Examination<'_> {
     fn newest_symptom(&self, failed: &Trial) -> Option<Symptom> {
         let known = &self.bench.copies.options.known;
         let failures = self.bench.first.events_of(&failed.state, &failed.judgement);
-        let is_kept = |symptom| {
-            self.kept
-                .iter()
-                .any(|(kept, _)| kept.symptoms.contains(symptom))
-        };
+        let is_kept = |symptom| self.triage.kept().any(|it| it.symptoms.contains(symptom));
         let newest = failures
             .iter()
             .min_by_key(|failure| (known.entry(failure).is_some(), is_kept(&failure.symptom)));
@@ -155,12 +127,6 @@ impl Examination<'_> {
         attempt: Attempt<'_>,
         failed: &mut Trial,
     ) -> (Crashed, sandbox_types::disk::crash::CrashCause) {
-        let first = self.bench.copies.first;
-        first.progress.say(&format!(
-            "found a failure after {}; searching for the cause",
-            failed.state
-        ));
-        let deadline = Instant::now() + self.budget.cause;
         let patience = self.short_patience();
         let symptom = self.newest_symptom(failed);
         let number = failed.state.number;
@@ -176,9 +142,6 @@ impl Examination<'_> {
         });
 
         let retest = async |crashed: &Crashed| {
-            if Instant::now() > deadline {
-                return None;
-            }
             let mut trial = self
                 .bench
                 .test(Attempt {
@@ -206,13 +169,9 @@ impl Examination<'_> {
             *failed = trial;
             Some(Retest::SameFailure)
         };
-        let operations = |index| source.operation(run, index);
-        find_cause(
-            &source.timeline,
-            attempt.crashed.state(),
-            &operations,
-            retest,
-        )
-        .await
+        let limit = self.budget.cause;
+        source
+            .search_cause(run, attempt.crashed, limit, retest)
+            .await
     }
 }

@@ -4,9 +4,8 @@
 //! the verdict. If a minority had the value, those nodes start only after the others have had the time to elect a
 //! leader. A database without leaders is read before they start, unless its reads may be stale.
 //!
-//! A run keeps one state for each set of symptoms and kind of crash, and known failures count apart. It ends the test
-//! at 16 kept states. A run that only asks whether there is a failure, or a certain failure, ends as soon as it has the
-//! answer.
+//! [`Triage`] decides which failed states a run keeps. The test ends at 16 kept states of new failures. A run that only asks
+//! whether there is a failure, or a certain failure, ends as soon as it has the answer.
 
 mod effort;
 mod failures;
@@ -16,24 +15,23 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use recording::{Candidate, Choice, Crashed, End, Outcome, Timeline};
+use recording::{Answer, Candidate, Choice, Crashed, End, Outcome, Timeline};
 use tracing::debug;
 
 use super::budget::Budget;
 use super::description::{EarlierCopy, Source};
-use super::trial::{self, Attempt, Bench, Halt, Trial};
+use super::tally::Tally;
+use super::triage::Triage;
+use super::trial::{self, Attempt, Bench, Halt};
 use crate::run::copies::{Copies, Load, Patience};
 use cluster::disks::recording::rules;
 use console::counts::counted;
 use records::node::NodeId;
-use records::run::crash_states::{
-    Coverage, Crash, CrashState, CrashStatesFile, Moment, StartedState,
-};
+use records::run::crash_states::{CrashState, CrashStatesFile, Moment, StartedState};
 use verdict::checks::copies::FirstRun;
 use verdict::failures::Symptom;
 
-/// Most failed states that a run keeps, and most passed states that its file lists.
-const MOST_FAILED: usize = 16;
+/// Most passed states that the file of a run lists.
 const MOST_LISTED: usize = 500;
 
 /// A node that has ended alone this many times although its copy worked needs its peers.
@@ -42,22 +40,13 @@ const MOST_FALSE_HINTS: usize = 2;
 /// Kind of the power loss that ends the load of a copy.
 const AFTER_LOAD: &str = "after a crash: the last reply of a load";
 
+/// Kind of the power loss after a copy has shown a write that the first crash had interrupted.
+const AFTER_READ: &str = "after a crash: the reply to a read of an unacknowledged write";
+
+/// Most such power losses for each kind of first crash.
+const MOST_AFTER_READS: usize = 2;
+
 type Context = Option<Arc<EarlierCopy>>;
-
-/// All that makes a failed state worth a report of its own.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-struct Signature {
-    symptoms: Vec<Symptom>,
-    crash: Crash,
-    is_known: bool,
-}
-
-impl Signature {
-    /// Returns true if the examination may end early after this failure. A bug of the first start must not hide other bugs.
-    fn decides_run(&self) -> bool {
-        !self.is_known && !self.symptoms.iter().all(Symptom::is_of_first_start)
-    }
-}
 
 /// The work on the states of one run.
 pub(super) struct Examination<'a> {
@@ -82,10 +71,12 @@ pub(super) struct Examination<'a> {
     late: usize,
     /// The state on which a command has used up its whole time limit. Each further state might take as long.
     hung: Option<CrashState>,
-    searches: BTreeMap<Signature, u32>,
-    kept: Vec<(Signature, CrashState)>,
-    file: CrashStatesFile,
-    coverage: Coverage,
+    /// Number of the power losses of the kind [`AFTER_READ`], by the kind of the first crash.
+    after_reads: BTreeMap<Arc<str>, usize>,
+    triage: Triage,
+    /// The failed states whose files are kept.
+    kept: Vec<CrashState>,
+    tally: Tally,
 }
 
 struct Postponed {
@@ -118,6 +109,7 @@ impl<'a> Examination<'a> {
             .expect("a timeline comes from a recording");
         let earlier = copies.options.earlier.is_some();
         let is_search = earlier && copies.options.sought.is_none();
+        let budget = Budget::of(plan, is_search);
 
         Examination {
             bench: Bench::new(copies, first, timeline, recording.limits()),
@@ -129,7 +121,8 @@ impl<'a> Examination<'a> {
                 plan.stimulus.seed,
                 cluster.behaviour().tried_states(),
             ),
-            budget: Budget::of(plan, is_search),
+            triage: Triage::new(budget.cause),
+            budget,
             began: Instant::now(),
             spent: Spent::default(),
             slowest: None,
@@ -141,19 +134,15 @@ impl<'a> Examination<'a> {
             postponed: Some(BTreeMap::new()),
             late: 0,
             hung: None,
-            searches: BTreeMap::new(),
+            after_reads: BTreeMap::new(),
             kept: Vec::new(),
-            file: CrashStatesFile {
+            tally: Tally::new(CrashStatesFile {
                 format: records::Format,
                 replies: recording.replies(),
                 place: copies.place(),
                 went_on_after_failures: true,
                 ..CrashStatesFile::default()
-            },
-            coverage: Coverage {
-                tested_ns: [u64::MAX, 0],
-                ..Coverage::default()
-            },
+            }),
         }
     }
 
@@ -177,7 +166,7 @@ impl<'a> Examination<'a> {
         if matches!(halt, Some(Halt::Interrupted)) {
             limits.insert(0, "the run was interrupted".into());
         }
-        if self.file.tested == 0 && self.file.copies.is_empty() {
+        if self.tally.file.tested == 0 && self.tally.file.copies.is_empty() {
             let reason = limits.into_iter().next();
             return Err(reason.unwrap_or("no node changed a file in its data directory".into()));
         }
@@ -186,34 +175,18 @@ impl<'a> Examination<'a> {
             return Err(reason.into());
         }
 
-        let covered = self.choice.coverage();
-        self.file.saved = self.bench.built;
-        self.file.examination_s = self.elapsed().as_secs_f64();
-        self.file.coverage = Some(Coverage {
-            tested_kinds: covered.tested_kinds.len(),
-            untested_kinds: covered
-                .untested_kinds
-                .iter()
-                .map(ToString::to_string)
-                .collect(),
-            partly_tested_kinds: covered.partly_tested_kinds,
-            points: covered.points,
-            tested_points: covered.tested_points,
-            is_complete: covered.is_complete
-                && !self.has_skipped
-                && halt.is_none()
-                && limits.is_empty(),
-            limits,
-            ..self.coverage
-        });
-        let kept = self.kept.into_iter().map(|(_, state)| state);
-        Ok((self.file, kept.chain(self.hung).collect()))
+        self.tally.file.saved = self.bench.built;
+        self.tally.file.examination_s = self.elapsed().as_secs_f64();
+        let is_whole = !self.has_skipped && halt.is_none() && limits.is_empty();
+        let file = self.tally.finish(&self.choice.coverage(), is_whole, limits);
+        self.kept.extend(self.hung);
+        Ok((file, self.kept))
     }
 
     /// Returns a clause if the results of the copies say nothing about crashes.
     fn why_nothing_is_proven(&self) -> Option<&'static str> {
         let plan = self.bench.copies.first.plan;
-        let has_judge = plan.has_clients() || !self.coverage.judged_by.is_empty();
+        let has_judge = plan.has_clients() || !self.tally.coverage.judged_by.is_empty();
         // In a swarm, other episodes may have other commands.
         (!has_judge && self.kept.is_empty() && !self.has_skipped && !plan.is_aimed())
             .then_some("no check could run on a copy: add an eventually_ command or a check that judges the data")
@@ -272,22 +245,17 @@ impl<'a> Examination<'a> {
     async fn take_turns(&mut self) -> Result<(), Halt> {
         let first = self.bench.copies.first;
         loop {
-            let has_new_failure = self
-                .kept
-                .iter()
-                .any(|(signature, _)| signature.decides_run());
+            let has_new_failure = self.has_new_failure();
             // Nothing waits for the other kinds of a run that has failed.
-            let is_extra = self.elapsed() > self.budget.states && self.file.tested > 0;
+            let is_extra = self.elapsed() > self.budget.states && self.tally.file.tested > 0;
             if is_extra && self.elapsed() > self.budget.new_kinds
                 || has_new_failure && self.elapsed() > self.budget.states
             {
                 return Ok(());
             }
-            if self.kept.len() >= MOST_FAILED
-                || self.hung.is_some()
-                || self.has_its_answer(has_new_failure)
+            if self.triage.is_full() || self.hung.is_some() || self.has_its_answer(has_new_failure)
             {
-                self.file.went_on_after_failures = false;
+                self.tally.file.went_on_after_failures = false;
                 return Ok(());
             }
             if first.stop.by_user() {
@@ -304,29 +272,20 @@ impl<'a> Examination<'a> {
             let Some(candidate) = self.choice.next(is_extra) else {
                 return Ok(());
             };
-            self.show_progress();
+            if first.progress.is_bar_due() {
+                let of_time = self.elapsed().div_duration_f64(self.budget.states);
+                self.tally
+                    .show(first.progress, &self.choice.coverage(), of_time);
+            }
             let outcome = self.take_turn(&candidate).await?;
             self.choice.report(&candidate, outcome);
         }
     }
 
-    fn show_progress(&self) {
-        let progress = self.bench.copies.first.progress;
-        if !progress.is_bar_due() {
-            return;
-        }
-
-        // The examination ends with its states or with its time, whichever comes first.
-        let covered = self.choice.coverage();
-        let of_time = self.elapsed().div_duration_f64(self.budget.states);
-        let text = format!(
-            "tested {} at {} of {}; {} failed",
-            counted(self.file.tested, "crash state"),
-            covered.tested_points,
-            counted(covered.points, "crash point"),
-            self.coverage.failed
-        );
-        progress.bar(of_time.max(covered.share_of_turns), &text);
+    /// Returns true if the examination may end early. A bug of the first start must not hide other bugs.
+    fn has_new_failure(&self) -> bool {
+        let mut new = self.triage.kept().filter(|kept| !kept.is_known);
+        new.any(|kept| !kept.symptoms.iter().all(Symptom::is_of_first_start))
     }
 
     /// Returns true if the run only asks whether there is a failure, or a certain one.
@@ -334,10 +293,7 @@ impl<'a> Examination<'a> {
         let first = self.bench.copies.first;
         match &first.stop.sought {
             Some(sought) => {
-                let mut symptoms = self
-                    .kept
-                    .iter()
-                    .flat_map(|(signature, _)| &signature.symptoms);
+                let mut symptoms = self.triage.kept().flat_map(|kept| &kept.symptoms);
                 symptoms.any(|symptom| *symptom == sought.identity.symptom)
             }
             None => has_new_failure && first.stop.at_any_failure(first.plan),
@@ -361,7 +317,7 @@ impl<'a> Examination<'a> {
             };
             match node {
                 Some(node) if self.bench.opens_alone(&source, crashed, node).await? => {
-                    self.file.opened += 1;
+                    self.tally.file.opened += 1;
                     self.note_tested(&state);
                     return Ok(Outcome::Opened);
                 }
@@ -380,15 +336,42 @@ impl<'a> Examination<'a> {
 
         if let Some(copy) = copy.filter(|_| source.copy.is_none()) {
             self.choice.add(&copy.timeline, copy.copy.clone());
-            // The new writes may rest on changes that the killed process had not synced.
-            if load.is_some()
-                && let Some(crashed) = self.choice.power_loss_after_last_write(&copy.timeline)
-                && crashed.loses_anything()
-            {
-                self.test(&copy, &crashed, AFTER_LOAD, None).await?;
-            }
+            self.test_power_losses(candidate, &copy, load.is_some())
+                .await?;
         }
         Ok(outcome)
+    }
+
+    /// Tests the second crashes that cannot wait for their turn. The answers and the new writes of a copy may rest on changes
+    /// that the killed process had not synced.
+    async fn test_power_losses(
+        &mut self,
+        first: &Candidate<Context>,
+        copy: &Source,
+        has_load: bool,
+    ) -> Result<(), Halt> {
+        let tries = self.after_reads.entry(first.kind.clone()).or_default();
+        if *tries < MOST_AFTER_READS
+            && first.crashed.leaves_unsynced_changes()
+            && let Some(earlier) = &copy.copy
+            && let Some(crashed) = self.choice.power_loss_after_last(&copy.timeline, |reply| {
+                earlier.promising_reads.contains(&reply.invocation)
+            })
+            && crashed.loses_anything()
+        {
+            *tries += 1;
+            self.test(copy, &crashed, AFTER_READ, None).await?;
+        }
+
+        if has_load
+            && let Some(crashed) = self
+                .choice
+                .power_loss_after_last(&copy.timeline, |reply| reply.answer == Answer::Write)
+            && crashed.loses_anything()
+        {
+            self.test(copy, &crashed, AFTER_LOAD, None).await?;
+        }
+        Ok(())
     }
 
     /// Runs a whole copy on a state. Also returns the timeline of a copy that has passed.
@@ -412,13 +395,9 @@ impl<'a> Examination<'a> {
         let mut trial = self.bench.test(attempt).await?;
 
         // A copy has failed only after as much time as a real recovery gets. Its like need not prove that again.
-        let is_repeat = |trial: &Trial| {
-            self.searches
-                .keys()
-                .any(|seen| seen.symptoms == trial.judgement.symptoms())
-        };
+        let is_repeat = self.triage.has_seen(&trial.judgement.symptoms());
         let is_doubtful =
-            trial.judgement.doubt.is_some() || self.may_be_only_slow(&trial) && !is_repeat(&trial);
+            trial.judgement.doubt.is_some() || self.may_be_only_slow(&trial) && !is_repeat;
         let may_fail_run = !trial.has_nothing_at_stake
             || self.fails_first_start(&trial) && !self.signature(&trial).is_known;
         if is_doubtful && may_fail_run {
@@ -433,12 +412,12 @@ impl<'a> Examination<'a> {
         if trial.judged_by().next().is_some() {
             self.spent.with_checks += began.elapsed();
         }
-        self.coverage.judged_by.extend(trial.judged_by());
+        self.tally.coverage.judged_by.extend(trial.judged_by());
         if load.is_some() {
             self.spent.loads += began.elapsed();
-            self.coverage.loaded_copies += 1;
+            self.tally.coverage.loaded_copies += 1;
             let tasks = trial.result.run.iter().flat_map(|run| &run.tasks);
-            self.coverage.tasks.extend(tasks.cloned());
+            self.tally.coverage.tasks.extend(tasks.cloned());
         }
         if load.is_some_and(|load| !load.is_short()) {
             self.spent.long_loads += began.elapsed();
@@ -455,13 +434,13 @@ impl<'a> Examination<'a> {
                 let number = trial.state.number;
                 self.bench.keep_logs(&mut trial, number)?;
                 self.bench.keep_files(crashed, &trial.state)?;
-                self.coverage.judged_by.extend(trial.hung_calls());
+                self.tally.coverage.judged_by.extend(trial.hung_calls());
                 self.hung = Some(trial.state.clone());
             }
             if !trial.has_nothing_at_stake
-                && (self.hung.is_some() || self.file.copies.len() < MOST_LISTED)
+                && (self.hung.is_some() || self.tally.file.copies.len() < MOST_LISTED)
             {
-                self.file.copies.push(StartedState {
+                self.tally.file.copies.push(StartedState {
                     state: trial.state,
                     result: trial.result,
                 });
@@ -473,11 +452,11 @@ impl<'a> Examination<'a> {
         if load.is_none() {
             self.slowest = self.slowest.max(Some(trial.took));
         }
-        if self.file.copies.len() < MOST_LISTED {
+        if self.tally.file.copies.len() < MOST_LISTED {
             let mut state = trial.state.clone();
             state.lost.clear();
             state.recorded = None;
-            self.file.copies.push(StartedState {
+            self.tally.file.copies.push(StartedState {
                 state,
                 result: trial::passed(),
             });
@@ -491,12 +470,8 @@ impl<'a> Examination<'a> {
             .as_ref()
             .map_or("", |recorded| &recorded.kind);
         debug!("tested {state}, of the kind '{kind}'");
-        self.file.tested += 1;
-        self.file.kinds.insert(kind.into());
-        self.coverage.second_crashes += state.crashes().count() - 1;
-
-        let [from_ns, to_ns] = self.coverage.tested_ns;
-        self.coverage.tested_ns = [from_ns.min(state.at_ns), to_ns.max(state.at_ns)];
+        let is_first = state.crashes().count() == 1;
+        self.tally.count(kind, is_first.then_some(state.at_ns));
         self.bench.copies.first.cluster.behaviour().note(|seen| {
             *seen.kinds.states.entry(kind.into()).or_default() += 1;
         });

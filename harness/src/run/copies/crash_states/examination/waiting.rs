@@ -32,7 +32,7 @@ impl Examination<'_> {
     pub(super) fn postpone(&mut self, attempt: Attempt<'_>, trial: &Trial) -> bool {
         let limit = self.bench.copies.first.cluster.profile().recovers_within;
         // If most copies are late, then the short time is too short for this database.
-        let is_exception = self.slowest.is_some() && self.late < self.file.tested / 2;
+        let is_exception = self.slowest.is_some() && self.late < self.tally.file.tested / 2;
         let postponed = self
             .postponed
             .as_mut()
@@ -57,11 +57,7 @@ impl Examination<'_> {
     /// Tests the postponed states, unless the run has failed anyway.
     pub(super) async fn test_postponed(&mut self) -> Result<(), Halt> {
         for state in self.postponed.take().unwrap_or_default().into_values() {
-            if !self
-                .kept
-                .iter()
-                .any(|(signature, _)| signature.decides_run())
-            {
+            if !self.has_new_failure() {
                 self.test(&state.source, &state.crashed, &state.kind, state.load)
                     .await?;
             }
