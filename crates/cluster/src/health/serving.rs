@@ -205,6 +205,16 @@ impl Cluster {
         }
 
         let since_ns = self.serving.quiet_since_ns.send_replace(None);
+        self.record_quiet(since_ns, time_ns);
+    }
+
+    /// Records a pause of the workload that will never end, as far as it came before the wait for a recovery.
+    pub fn record_quiet_until(&self, wait_began: Instant) {
+        let since_ns = *self.serving.quiet_since_ns.borrow();
+        self.record_quiet(since_ns, crate::nanos(wait_began - self.began()));
+    }
+
+    fn record_quiet(&self, since_ns: Option<u64>, time_ns: u64) {
         if let Some(since_ns) = since_ns {
             self.observe(&Observation::Quiet {
                 time_ns,

@@ -97,8 +97,10 @@ impl<'a> StepLog<'a> {
         let mut running = nodes.to_vec();
         running.retain(|node| self.cluster.processes().is_running(*node));
 
-        let step = self.begin_harm(Harm::Kill, nodes, "killed");
-        if !running.is_empty() {
+        if running.is_empty() {
+            self.begin_harm(Harm::Kill, nodes, "kept down");
+        } else {
+            let step = self.begin_harm(Harm::Kill, nodes, "killed");
             self.note(step, Ok(format!("killed {}", list(&running))));
         }
 
@@ -223,6 +225,9 @@ impl<'a> StepLog<'a> {
                 let counted = self.cluster.links().crossed(&links) - before;
                 let clauses = super::stage::describe_traffic(&counted);
                 record.effect = (!clauses.is_empty()).then(|| clauses.join(", "));
+            }
+            if record.acts_as.is_some() && record.effect.is_some() {
+                self.fault.provoked();
             }
             record.until_ns = Some(self.cluster.now_ns());
             self.cluster.observe(&Observation::Step(record));

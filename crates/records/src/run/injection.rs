@@ -5,6 +5,8 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::faults::sequence::SKIPPED;
+
 /// One injected fault, a line of `injuries.jsonl`.
 ///
 /// The harness writes two lines with the same `id`: one before the injection, and a complete one
@@ -72,7 +74,7 @@ pub const BY_OPERATOR: &str = "by-operator";
 pub struct FaultCounts {
     /// Number of faults that were injected.
     pub injected: u64,
-    /// Number of those with a measured effect.
+    /// Number of those that had a measured effect, as a whole or in one of their steps.
     pub with_effect: u64,
 }
 
@@ -82,7 +84,9 @@ impl FaultCounts {
         let injected = injections.iter().filter(|fault| fault.shape != LEFT_OUT);
         FaultCounts {
             injected: injected.clone().count() as u64,
-            with_effect: injected.filter(|fault| fault.effect.is_some()).count() as u64,
+            with_effect: injected
+                .filter(|fault| fault.effect.is_some() || fault.has_missed_goal())
+                .count() as u64,
         }
     }
 }
@@ -97,6 +101,13 @@ impl Injection {
     pub fn is_played(&self) -> bool {
         let is_sequence = crate::faults::of(&self.fault).directs_clients;
         self.effect.is_some() && !(is_sequence && self.failure.is_some())
+    }
+
+    /// Returns true for a scenario whose steps have acted, but have not led to the situation that it tests.
+    pub fn has_missed_goal(&self) -> bool {
+        let has_steps =
+            crate::faults::of(&self.fault).is_scenario && self.parameters[SKIPPED] != true;
+        has_steps && self.has_provoked && self.effect.is_none()
     }
 
     /// Returns its description, or else its name and its variant.

@@ -48,8 +48,10 @@ pub fn tiles(data: &Data<'_>) -> Html {
         tiles.clear();
     }
 
-    // A command may succeed although nobody served it.
-    if data.run.plan.has_clients() {
+    // A command may succeed although nobody served it. And between the steps of a sequence, nobody asks for service.
+    if data.run.plan.has_clients()
+        && (longest.is_some() || !data.run.plan.stimulus.plays_sequences())
+    {
         tiles.push((
             "Longest outage",
             match longest {

@@ -8,7 +8,8 @@ use records::run::injection::Injection;
 /// Returns the verdict unknown if a fault did not act or heal as planned. If faults only had no effect or a guessed
 /// target, the verdict is valid and names them. `None` if there is nothing to say.
 pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Output> {
-    let is_idle = |one: &Injection| one.effect.is_none() && one.healed_ns.is_some();
+    let is_idle =
+        |one: &Injection| one.effect.is_none() && !one.has_missed_goal() && one.healed_ns.is_some();
     let is_by_hand =
         !plan.stimulus.schedule.is_empty() && plan.origin.repeats.is_none() && !plan.is_aimed();
     // A random fault may meet a node that is down. In a schedule file, the user asked for exactly this one.
@@ -28,9 +29,9 @@ pub(super) fn check(plan: &Plan, injections: &[Injection]) -> Option<Output> {
         injections,
         "had an effect, but did not go as written",
         |one| {
-            one.failure
-                .as_deref()
-                .filter(|_| one.effect.is_some() && !one.is_played())
+            let has_acted = one.effect.is_some() || one.has_missed_goal();
+            (has_acted && one.error.is_none() && !one.is_played())
+                .then(|| why_no_effect(one).unwrap_or("an awaited event did not come"))
         },
     );
     let guessed = group(injections, "hit a guessed target", |one| {

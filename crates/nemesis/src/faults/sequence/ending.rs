@@ -270,6 +270,7 @@ impl Player<'_> {
     }
 
     fn give_up(&self, problem: Problem, since: Instant) {
+        self.stage.cluster.record_quiet_until(since);
         self.stage.cluster.serving().give_up(problem, since);
     }
 }

@@ -9,7 +9,7 @@ use records::faults::sequence::{Form, STEPS, Sequence};
 use records::faults::{SERVICE, find};
 use records::plan::Plan;
 use records::result::obligations::{Obligation, Shortfall, Subject};
-use records::run::injection::Injection;
+use records::run::injection::{FaultCounts, Injection};
 use stdx::word::Word as _;
 
 /// Fault that must have an effect. One that names a service needs an effect there.
@@ -72,7 +72,7 @@ impl Demand<'_> {
         }
         let has_acted = tries
             .iter()
-            .any(|tried| tried.effect.is_some() && !tried.is_played());
+            .any(|tried| tried.has_missed_goal() || tried.effect.is_some() && !tried.is_played());
         reason += if has_acted {
             " was never played as written"
         } else {
@@ -183,10 +183,7 @@ pub(super) fn answers(plan: &Plan, injections: &[Injection]) -> Vec<Obligation> 
         return Vec::new();
     }
 
-    let acted = injections
-        .iter()
-        .filter(|fault| fault.effect.is_some())
-        .count();
+    let acted = FaultCounts::of(injections).with_effect;
     let mut count = format!(
         "{acted} of {} had a measured effect",
         counted(injections.len(), "fault")
@@ -209,6 +206,10 @@ pub(super) fn answers(plan: &Plan, injections: &[Injection]) -> Vec<Obligation> 
         0 => Subject::AnyEffect.unmet(
             Shortfall::Chance,
             format!("too little was done to say anything: {count}."),
+        ),
+        _ if injections.iter().all(|fault| fault.effect.is_none()) => Subject::AnyEffect.unmet(
+            Shortfall::Chance,
+            "too little was done to say anything: no scenario reached its goal.",
         ),
         _ => Subject::AnyEffect.met(count),
     };
