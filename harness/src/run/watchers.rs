@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sandbox::descriptors;
+use sandbox::process::Thread;
 use tokio::task::JoinHandle;
 
 use cluster::Cluster;
@@ -116,7 +117,8 @@ async fn watch_own_disks(cluster: Arc<Cluster>) {
 
         let before = waited;
         waited = host_info::waited_for_disks().unwrap_or(before);
-        if nanos(waited.saturating_sub(before).div_f64(BUSY_SHARE)) > duration_ns {
+        if nanos(waited.saturating_sub(before).div_f64(BUSY_SHARE)) > duration_ns
+ && waits_for_disk(&cluster) {
             let duration = Duration::from_nanos(duration_ns);
             cluster.cores().note_starved(duration);
             cluster.observe(&Observation::BusyDisk {
@@ -127,10 +129,24 @@ async fn watch_own_disks(cluster: Arc<Cluster>) {
     }
 }
 
-/// Records when the harness itself was not scheduled, or had no file descriptor left.
+/// Returns true if the harness or a node is among the programs that wait. The waits of other programs prove nothing.
+fn waits_for_disk(cluster: &Cluster) -> bool {
+    let of_nodes = threads_of_nodes(cluster).into_iter().flatten();
+    let mut threads = of_nodes.chain(Thread::all_of(std::process::id()));
+    threads.any(|thread| thread.is_blocked)
+}
+
+fn threads_of_nodes(cluster: &Cluster) -> Vec<Vec<Thread>> {
+    let nodes = cluster.nodes().into_iter();
+    nodes.map(|node| cluster.processes().threads(node)).collect()
+}
+
+/// Records when the harness or a node was not scheduled, or the harness had no file descriptor left.
 fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Error> {
     // Use a weak reference, so that the thread does not keep the cluster alive after the run.
     let cluster = Arc::downgrade(cluster);
+    let watched = cluster.clone();
+    let threads = move || watched.upgrade().as_deref().map_or(Vec::new(), threads_of_nodes);
     let tell = move |trouble: Trouble| {
         let Some(cluster) = cluster.upgrade() else {
             return;
@@ -159,6 +175,6 @@ fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Error>
             },
         });
     };
-    scheduling_gaps::Watch::start(scheduling_gaps::WORTH_REPORTING, tell)
+    scheduling_gaps::Watch::start(scheduling_gaps::WORTH_REPORTING, threads, tell)
         .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start a thread: {error}")))
 }

@@ -25,7 +25,7 @@ use serde::de::DeserializeOwned;
 use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
 use cluster::deployment::recipe::Theme;
-use cluster::os::cpu::{Pressure, Sample};
+use cluster::os::cpu::Sample;
 use console::exit::Error;
 use records::run::build::Build;
 use records::series::journal::Journal;
@@ -207,8 +207,6 @@ struct Running {
     job: Job,
     /// Its share of the time so far.
     share: Duration,
-    /// Seconds in which the machine was starved.
-    starved_s: u32,
 }
 
 struct Loop<'a, S: Source> {
@@ -274,7 +272,6 @@ impl<S: Source> Series for Loop<'_, S> {
             Running {
                 job,
                 share: Duration::ZERO,
-                starved_s: 0,
             },
         );
         Some(options)
@@ -309,7 +306,6 @@ impl<S: Source> Series for Loop<'_, S> {
         let Some(Running {
             job,
             share,
-            starved_s,
         }) = self.running.remove(&number)
         else {
             return Ok(());
@@ -326,7 +322,7 @@ impl<S: Source> Series for Loop<'_, S> {
             worked_s: self.worked().as_secs_f64(),
             share_s: share.as_secs_f64(),
             build: Build::of_run(&outcome.folder),
-            ..record::of_job(&job, &outcome, starved_s)
+            ..record::of_job(&job, &outcome)
         };
         if let Some(build) = &mut record.build {
             build.is_assumed_changed = job.options.assumes_change;
@@ -354,11 +350,8 @@ impl<S: Source> Series for Loop<'_, S> {
                 .idle_cpus
                 .min(0.7 * self.idle_cpus + 0.3 * load.idle_cpus);
 
-            if load.pressure >= Pressure::Crowded {
+            if load.is_crowded {
                 self.crowded_for_s = CROWD_LINGERS_S;
-            }
-            for running in self.running.values_mut() {
-                running.starved_s += u32::from(load.pressure == Pressure::Starved);
             }
         }
 

@@ -8,16 +8,11 @@ use console::exit::RunVerdict;
 use console::secrets;
 use records::result::obligations::{Shortfall, Subject, Unmet};
 use records::series::record::{Purpose, Record};
-use verdict::checks::{self, catalogue};
-use verdict::failures::{Class, Failure};
+use verdict::checks;
 pub use verdict::record::{read, verdict};
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
 const HUNG_AFTER: Duration = Duration::from_secs(10);
-/// A run that got this many CPUs was not starved, however long others waited. Its database may be spinning.
-const FED: f64 = 0.75;
-/// A shorter starvation is an ordinary peak, as when several clusters start together.
-const LEAST_STARVED_S: u32 = 8;
 /// Largest history of a killed run that the loop checks itself. It takes a few seconds.
 const SMALL_HISTORY_BYTES: u64 = 20 << 20;
 
@@ -27,8 +22,8 @@ pub(super) fn had_own_signal(outcome: &Outcome) -> bool {
         && verdict(&outcome.folder).is_some_and(|verdict| verdict.interrupted)
 }
 
-/// Reads a run of the loop. For `starved_s` of its seconds the machine was starved.
-pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
+/// Reads a run of the loop.
+pub(super) fn of_job(job: &Job, outcome: &Outcome) -> Record {
     let plan = &job.options.plan;
     let reported = check_if_killed(outcome).unwrap_or(outcome.verdict);
     let mut record = Record {
@@ -51,11 +46,6 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome, starved_s: u32) -> Record {
             });
         let has_hung = recovery.is_some_and(|recovered| outcome.took > recovered + HUNG_AFTER);
         cut_short(&mut record, limit, has_hung);
-    }
-
-    let cpus = outcome.usage.cpu_time.div_duration_f64(outcome.took);
-    if starved_s >= LEAST_STARVED_S && f64::from(starved_s) > record.took_s / 2.0 && cpus < FED {
-        excuse_deadlines(&mut record, starved_s);
     }
 
     let has_failures = !record.failures.is_empty() || !record.start_crashes.is_empty();
@@ -137,36 +127,10 @@ fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
     }
 }
 
-/// Takes back the missed deadlines of a starved run. Every other failure counts on any machine.
-fn excuse_deadlines(record: &mut Record, starved_s: u32) {
-    record.liveness.breaches.clear();
-
-    // A fatal line in a log makes a slow recovery look stuck.
-    let is_deadline = |failure: &Failure| {
-        let class = failure.symptom.class;
-        class.is_deadline()
-            || class == Class::Stuck && failure.checks() == [catalogue::RECOVERY.name]
-    };
-    if !record.failures.iter().any(is_deadline) {
-        return;
-    }
-
-    record.failures.retain(|failure| !is_deadline(failure));
-    record.lacked_time = true;
-
-    if record.failures.is_empty() {
-        record.sentence = format!(
-            "the machine was overloaded for {starved_s} s, which explains this: {}",
-            record.sentence
-        );
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use verdict::failures::Known;
-    use verdict::failures::Standing;
+    use verdict::failures::{Class, Known, Standing};
     use verdict::findings::scripted;
 
     fn standing(record: &Record) -> Standing {
@@ -209,16 +173,5 @@ mod tests {
             cut_short(&mut record, "the time was over", has_hung);
             assert_eq!(standing(&record), expected);
         }
-    }
-
-    #[test]
-    fn starvation_explains_an_outage_but_no_lost_write() {
-        let mut outage = scripted::failed(Class::Outage, "");
-        excuse_deadlines(&mut outage, 30);
-        assert_eq!(standing(&outage), Standing::Unproven);
-
-        let mut loss = scripted::failed(Class::LostWrite, "");
-        excuse_deadlines(&mut loss, 30);
-        assert_eq!(standing(&loss), Standing::Failed(RunVerdict::Invalid));
     }
 }

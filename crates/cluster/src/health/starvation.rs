@@ -1,8 +1,6 @@
 //! The times in which the machine was overloaded or held programs up. They do not count against a database's deadlines.
 //!
-//! The machine is starved if it has ten runnable threads for each CPU, or if its limit holds it back twice as long as
-//! it runs. If it was starved for most of a run, and the run got little CPU time, a missed deadline counts as unknown.
-//! The next night replays that run, and its own report still shows the miss. All other failures count on any machine.
+//! They only make the harness wait longer. Whether they excuse a missed deadline is for the verdict to say.
 
 use std::ops::Range;
 use std::time::{Duration, Instant};

@@ -8,7 +8,7 @@ use std::ops::Sub;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
-use sandbox::process::{Limit, ProcessTree};
+use sandbox::process::{Limit, ProcessTree, Thread};
 use serde::{Deserialize, Serialize};
 
 use crate::deployment::RestartPolicy;
@@ -447,6 +447,12 @@ impl ProcessControl<'_> {
     pub fn may_have_backed_off(self, node: NodeId) -> bool {
         let member = self.0.member(node);
         member.trees().all(ProcessTree::may_have_backed_off)
+    }
+
+    /// Returns the threads of all programs of a node.
+    pub fn threads(self, node: NodeId) -> Vec<Thread> {
+        let pids = Vec::from_iter(self.0.member(node).trees().flat_map(ProcessTree::pids));
+        pids.into_iter().flat_map(Thread::all_of).collect()
     }
 
     /// Sets flags that are added to the node's command at every start from now on.

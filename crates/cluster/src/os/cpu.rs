@@ -1,4 +1,5 @@
-//! The load of the CPUs that this process may use, also under a container's limit.
+//! The load of the CPUs that this process may use, also under a container's limit. It decides when another run may start,
+//! and never a verdict.
 //!
 //! The sources are proc_stat(5), and the kernel's pages on cgroup v2 and on CFS bandwidth control.
 
@@ -6,33 +7,18 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-/// Runnable threads for each CPU from which a machine without idle time is crowded, and from which it is starved.
+/// Runnable threads for each CPU from which a machine without idle time is crowded.
 const CROWDED: f64 = 5.0;
-const STARVED: f64 = 10.0;
-/// A cgroup is starved if its limit holds it back this many times as long as it lets it run.
-const THROTTLED: f64 = 2.0;
 /// Share of idle time below which the CPUs are saturated.
 const SATURATED: f64 = 0.05;
-
-/// How much threads wait for a CPU.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Pressure {
-    /// Hardly.
-    #[default]
-    Low,
-    /// So much that another run would only slow the others.
-    Crowded,
-    /// So much that a healthy database may miss its deadlines.
-    Starved,
-}
 
 /// The load in a short period.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Load {
     /// CPUs that further work could have used.
     pub idle_cpus: f64,
-    /// How much threads waited.
-    pub pressure: Pressure,
+    /// True if threads waited so much that another run would only slow the others.
+    pub is_crowded: bool,
 }
 
 /// The kernel's counters for the CPUs in this process's affinity mask.
@@ -90,31 +76,18 @@ impl Sample {
         let queue = f64::from(self.machine.runnable.min(earlier.machine.runnable)) / cpus;
         let mut load = Load {
             idle_cpus: idle_share * cpus,
-            pressure: pressure(idle_share < SATURATED && queue >= CROWDED, queue >= STARVED),
+            is_crowded: idle_share < SATURATED && queue >= CROWDED,
         };
 
         if let Some((quota, before)) = self.quota.zip(earlier.quota) {
             let used = quota.used.saturating_sub(before.used);
             let throttled = quota.throttled.saturating_sub(before.throttled);
             let unused_cpus = (quota.cpus - used.div_duration_f64(self.at - earlier.at)).max(0.0);
-            let is_crowded = !throttled.is_zero() && unused_cpus < 4.0 * SATURATED * quota.cpus;
 
             load.idle_cpus = load.idle_cpus.min(unused_cpus);
-            load.pressure = load
-                .pressure
-                .max(pressure(is_crowded, throttled > used.mul_f64(THROTTLED)));
+            load.is_crowded |= !throttled.is_zero() && unused_cpus < 4.0 * SATURATED * quota.cpus;
         }
         Some(load)
-    }
-}
-
-fn pressure(is_crowded: bool, waits_long: bool) -> Pressure {
-    if !is_crowded {
-        Pressure::Low
-    } else if waits_long {
-        Pressure::Starved
-    } else {
-        Pressure::Crowded
     }
 }
 
@@ -250,21 +223,20 @@ mod tests {
     }
 
     #[test]
-    fn a_long_run_queue_without_idle_time_is_starvation() {
+    fn a_long_run_queue_without_idle_time_is_a_crowd() {
         assert_eq!(
             load(50, 40, None),
             Load {
                 idle_cpus: 1.0,
-                pressure: Pressure::Low
+                is_crowded: false
             }
         );
-        assert_eq!(load(0, 3, None).pressure, Pressure::Low);
-        assert_eq!(load(0, 12, None).pressure, Pressure::Crowded);
-        assert_eq!(load(0, 40, None).pressure, Pressure::Starved);
+        assert!(!load(0, 3, None).is_crowded);
+        assert!(load(0, 12, None).is_crowded);
     }
 
     #[test]
-    fn a_throttled_cgroup_is_starved_on_an_idle_machine() {
+    fn a_throttled_cgroup_is_crowded_on_an_idle_machine() {
         let root = tempfile::tempdir().unwrap();
         fs::create_dir(root.path().join("job")).unwrap();
         fs::write(root.path().join("job/cpu.max"), "max 100000\n").unwrap();
@@ -280,7 +252,7 @@ mod tests {
             load(75, 1, quota),
             Load {
                 idle_cpus: 0.0,
-                pressure: Pressure::Starved
+                is_crowded: true
             }
         );
     }

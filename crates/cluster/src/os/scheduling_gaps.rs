@@ -1,12 +1,18 @@
-//! Detects when the kernel does not schedule the harness, or when its file descriptors run out.
-//! Slow or failed requests of that time are this machine's fault, not the database's.
+//! The one measurement of overload: how late a probe thread of the harness, or a runnable node, got a CPU. The probe also
+//! notices when the harness runs out of file descriptors.
+//!
+//! The number of runnable threads proves nothing, because they may run on other CPUs or at a lower priority. Nor does a delay
+//! that the database causes itself. So the time in which a node ran is taken from that node's wait, and the share of the CPUs
+//! that all nodes had is taken from the result.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::mpsc::{self, RecvTimeoutError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use sandbox::descriptors;
+use sandbox::process::Thread;
 
 /// Time between two wake-ups of the thread. A stall may be this much longer than its report says.
 const PERIOD: Duration = Duration::from_millis(20);
@@ -16,21 +22,21 @@ pub const WORTH_REPORTING: Duration = Duration::from_millis(50);
 /// Minimum time between two reports about missing file descriptors.
 const BETWEEN_SHORTAGES: Duration = Duration::from_millis(100);
 
-/// Time over which the number of runnable threads is averaged.
-const CROWD_OVER: Duration = Duration::from_secs(1);
-/// Runnable threads for each core from which the machine counts as overloaded. Each then runs for a tenth of the time.
-const OVERLOAD: usize = 10;
-/// The same number from which a single thread may wait for a CPU longer than an election timeout.
-const CROWD: usize = 4;
+/// Time over which delays are added up.
+const DELAYS_OVER: Duration = Duration::from_secs(1);
+/// Share of that time from which delays may explain a missed deadline.
+const OVERLOADED: f64 = 0.5;
+/// Share of that time from which a single delay may have been longer than an election timeout.
+const CROWDED: f64 = 0.15;
 
 /// A problem of the harness process itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trouble {
     /// The kernel did not schedule it for a while.
     Stall(Stall),
-    /// So many threads wanted to run that nodes may have missed their timeouts.
+    /// The probe or a node waited for a CPU for most of this period.
     Overload(Stall),
-    /// Fewer threads wanted to run, but enough to delay a heartbeat.
+    /// They waited less, but enough to delay a heartbeat.
     Crowded(Stall),
     /// It had no free file descriptor at this moment.
     NoDescriptors(Instant),
@@ -45,47 +51,59 @@ pub struct Stall {
     pub duration: Duration,
 }
 
-/// Numbers of runnable threads on the machine since a moment.
-struct Crowd {
+/// The delays since a moment.
+struct Delays {
     since: Instant,
-    samples: Vec<usize>,
+    /// Sum of the times by which the probe woke up late.
+    of_probe: Duration,
+    /// The counters of the nodes' threads at that moment, by ID.
+    before: BTreeMap<u32, Thread>,
+    cpus: usize,
+    /// That of the harness. A thread with a higher one has chosen to wait.
+    niceness: i32,
 }
 
-impl Crowd {
-    fn new() -> Crowd {
-        Crowd {
+impl Delays {
+    fn new(nodes: &[Vec<Thread>]) -> Delays {
+        let own = Thread::all_of(std::process::id()).next();
+        let threads = nodes.iter().flatten();
+
+        Delays {
             since: Instant::now(),
-            samples: Vec::new(),
+            of_probe: Duration::ZERO,
+            before: threads.map(|thread| (thread.id, *thread)).collect(),
+            cpus: thread::available_parallelism().map_or(1, usize::from),
+            niceness: own.map_or(0, |thread| thread.niceness),
         }
     }
 
-    /// Takes a sample ten times in a period. At its end, returns the trouble of that period.
-    fn look(&mut self, now: Instant) -> Option<Trouble> {
-        let duration = now - self.since;
-        if duration >= CROWD_OVER / 10 * self.samples.len() as u32 {
-            // The fourth field of proc_loadavg(5) is `runnable/all`.
-            let text = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
-            let runnable = text
-                .split([' ', '/'])
-                .nth(3)
-                .and_then(|count| count.parse().ok());
-            self.samples.push(runnable.unwrap_or(0));
-        }
-        if duration < CROWD_OVER {
-            return None;
-        }
-        let samples = std::mem::replace(self, Crowd::new()).samples;
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        let exceeds = |threads| samples.iter().sum::<usize>() > threads * cores * samples.len();
+    /// Returns the trouble of the period that ends now, at which the nodes have these threads.
+    fn trouble(&self, nodes: &[Vec<Thread>], ended: Instant) -> Option<Trouble> {
+        let duration = ended - self.since;
+        let mut delay = self.of_probe;
+        let mut all_ran = Duration::ZERO;
 
-        let period = Stall {
-            ended: now,
-            duration,
-        };
-        if exceeds(OVERLOAD) {
+        for threads in nodes {
+            let mut ran = Duration::ZERO;
+            let mut waited = Duration::ZERO;
+            for thread in threads {
+                let before = self.before.get(&thread.id).copied().unwrap_or_default();
+                ran += thread.ran.saturating_sub(before.ran);
+                if thread.niceness <= self.niceness {
+                    waited = waited.max(thread.waited.saturating_sub(before.waited));
+                }
+            }
+            delay = delay.max(waited.min(duration).saturating_sub(ran));
+            all_ran += ran;
+        }
+
+        let share_of_others = 1.0 - all_ran.div_duration_f64(duration) / self.cpus as f64;
+        let share = delay.div_duration_f64(duration) * share_of_others;
+        let period = Stall { ended, duration };
+        if share > OVERLOADED {
             Some(Trouble::Overload(period))
         } else {
-            exceeds(CROWD).then_some(Trouble::Crowded(period))
+            (share > CROWDED).then_some(Trouble::Crowded(period))
         }
     }
 }
@@ -99,21 +117,23 @@ pub struct Watch {
 
 impl Watch {
     /// Starts the thread. It calls `tell` for each stall longer than `threshold`, such as
-    /// [`WORTH_REPORTING`], and for missing file descriptors. It wakes up 50 times a second.
+    /// [`WORTH_REPORTING`], for overload and for missing file descriptors. It wakes up 50 times a second.
+    /// `threads` returns the threads of each node.
     ///
     /// # Errors
     /// The thread cannot be started.
     pub fn start(
         threshold: Duration,
+        threads: impl Fn() -> Vec<Vec<Thread>> + Send + 'static,
         mut tell: impl FnMut(Trouble) + Send + 'static,
     ) -> io::Result<Watch> {
         let (end, ended) = mpsc::channel::<()>();
         let thread = thread::Builder::new()
             .name("stalls".to_owned())
             .spawn(move || {
+                let mut delays = Delays::new(&threads());
                 let mut before = Instant::now();
                 let mut shortage: Option<Instant> = None;
-                let mut crowd = Crowd::new();
                 // The timeout uses the monotonic clock. The loop ends as soon as the sender is
                 // dropped.
                 while ended.recv_timeout(PERIOD) == Err(RecvTimeoutError::Timeout) {
@@ -121,8 +141,16 @@ impl Watch {
                     if let Some(stall) = stall(before, now, threshold) {
                         tell(Trouble::Stall(stall));
                     }
-                    if let Some(trouble) = crowd.look(now) {
-                        tell(trouble);
+                    delays.of_probe += (now - before).saturating_sub(PERIOD);
+                    if now >= delays.since + DELAYS_OVER {
+                        let nodes = threads();
+                        if let Some(trouble) = delays.trouble(&nodes, now) {
+                            tell(trouble);
+                        }
+                        delays = Delays {
+                            since: now,
+                            ..Delays::new(&nodes)
+                        };
                     }
                     if shortage.is_none_or(|last| now >= last + BETWEEN_SHORTAGES)
                         && descriptors::none_left()
@@ -177,11 +205,53 @@ mod tests {
         );
     }
 
+    /// Judges a second on two CPUs. Each node is a number of equal threads, their times in milliseconds, and their niceness.
+    fn judge(probe_ms: u64, nodes: &[(u32, u64, u64, i32)]) -> &'static str {
+        let delays = Delays {
+            of_probe: Duration::from_millis(probe_ms),
+            cpus: 2,
+            niceness: 0,
+            ..Delays::new(&[])
+        };
+        let nodes = Vec::from_iter(nodes.iter().map(|&(count, ran_ms, waited_ms, niceness)| {
+            Vec::from_iter((0..count).map(|id| Thread {
+                id,
+                ran: Duration::from_millis(ran_ms),
+                waited: Duration::from_millis(waited_ms),
+                niceness,
+                is_blocked: false,
+            }))
+        }));
+
+        match delays.trouble(&nodes, delays.since + DELAYS_OVER) {
+            Some(Trouble::Overload(_)) => "overloaded",
+            Some(_) => "crowded",
+            None => "calm",
+        }
+    }
+
+    #[test]
+    fn a_late_probe_or_a_waiting_node_is_an_overload() {
+        assert_eq!(judge(20, &[(4, 10, 20, 0)]), "calm");
+        assert_eq!(judge(300, &[]), "crowded");
+        assert_eq!(judge(700, &[]), "overloaded");
+        assert_eq!(judge(20, &[(1, 100, 400, 0)]), "crowded");
+        assert_eq!(judge(20, &[(1, 100, 900, 0)]), "overloaded");
+    }
+
+    #[test]
+    fn the_busy_threads_of_the_database_are_no_overload() {
+        // They delay each other, another node and the probe.
+        assert_eq!(judge(600, &[(22, 85, 915, 0), (1, 80, 900, 0)]), "calm");
+        // They have chosen to wait for all other programs.
+        assert_eq!(judge(20, &[(22, 1, 999, 20)]), "calm");
+    }
+
     #[test]
     fn the_thread_tells_and_ends_with_its_watch() {
         let (reported, tells) = mpsc::channel();
         // With a threshold of zero every wake-up counts as late.
-        let watch = Watch::start(Duration::ZERO, move |stall| {
+        let watch = Watch::start(Duration::ZERO, Vec::new, move |stall| {
             reported.send(stall).unwrap_or(())
         })
         .unwrap();

@@ -41,21 +41,21 @@ pub enum Observation {
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
-    /// Period in which the machine had more than ten runnable threads for each core.
+    /// Period for most of which other programs kept the harness or a runnable node from the CPUs.
     Overload {
         /// End of the period.
         time_ns: u64,
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
-    /// Period in which the machine had more than four runnable threads for each core, but no overload.
+    /// Period in which they did so for less time, but for long enough to delay a heartbeat.
     Crowded {
         /// End of the period.
         time_ns: u64,
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
-    /// Period in which programs waited for the machine's own disks nearly all the time.
+    /// Period in which programs waited for the machine's own disks nearly all the time, the harness or a node among them.
     BusyDisk {
         /// End of the period.
         time_ns: u64,

@@ -218,9 +218,12 @@ pub struct MachineTrouble {
     pub disk_full_ns: Option<u64>,
     /// Error of a SIGKILL that did not end its node in time.
     pub failed_kill: Option<String>,
-    /// Time for which the machine was starved during a failed recovery, if that was most of the wait.
+    /// Time for which the machine was overloaded during the wait for a recovery that failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub starved_recovery_ns: Option<u64>,
+    /// Length of that wait.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_wait_ns: Option<u64>,
 }
 
 /// Returns the size in bytes of each file in `folder` that the checks need.

@@ -92,7 +92,7 @@ pub struct Record {
     /// The checks that decided, and the final reads if they were answered. `None` if the record does not list them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub decided: Option<Vec<Subject>>,
-    /// True if a limit or a starved machine took time that the run needed. The next night repeats it first.
+    /// True if a limit took time that the run needed. The next night repeats it first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacked_time: bool,
     /// True if the cluster did not start, although it usually does. A busy machine is the likely cause.

@@ -12,6 +12,7 @@ mod lookout;
 mod open_files;
 mod part;
 mod pidfd;
+mod scheduling;
 mod servers;
 mod spawner;
 pub(crate) mod state;
@@ -40,6 +41,7 @@ pub use crate::process::limits::Limit;
 pub use crate::process::lookout::Lookout;
 pub use crate::process::open_files::OpenFiles;
 pub use crate::process::part::Part;
+pub use crate::process::scheduling::Thread;
 pub use crate::process::spawner::{Pipes, Surroundings};
 pub use crate::process::tree::ProcessTree;
 

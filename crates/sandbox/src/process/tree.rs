@@ -225,6 +225,11 @@ impl ProcessTree {
         self.processes().iter().any(is_busy)
     }
 
+    /// Returns the IDs of all processes.
+    pub fn pids(&self) -> Vec<u32> {
+        self.processes().iter().map(|process| process.pid).collect()
+    }
+
     /// Returns true if a process has a TCP socket with this local port.
     pub fn has_port(&self, port: u16) -> bool {
         let has_it = |process: &Descendant| super::servers::has_port(process.pid, port);

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use checker::Valid;
 
+use crate::checks::overload::{self, Overload};
 use crate::checks::{Output, catalogue};
 use crate::failures::{CheckFailure, Class};
-use crate::metrics::pauses::Pauses;
 use console::exit::RunVerdict;
 use records::result::checks::CheckVerdict;
 use records::result::excuse::Excuse;
@@ -33,10 +33,10 @@ pub(super) struct Trouble {
     disk_full_ns: Option<u64>,
     failed_kill: Option<String>,
     shortage: Option<Shortage>,
-    /// Time for which the machine was starved during a failed recovery, if that was most of the wait.
-    starved_recovery_ns: Option<u64>,
-    /// Time for which the machine was overloaded under the load, if that was most of the time.
-    starved_load_ns: Option<u64>,
+    /// The overload during a failed recovery, if that explains the failure.
+    in_recovery: Option<Excuse>,
+    /// The same for the time under load.
+    under_load: Option<Excuse>,
 }
 
 /// A time in which the harness could open no more files.
@@ -54,11 +54,10 @@ impl Trouble {
             .ending
             .as_ref()
             .map_or(0, |ending| ending.main_phase_ended_ns);
-        let overloaded_ns = Pauses::overloads(&run.observations).within_ns(0, load_ns);
 
         Trouble {
-            starved_recovery_ns: machine.and_then(|machine| machine.starved_recovery_ns),
-            starved_load_ns: (2 * overloaded_ns > load_ns).then_some(overloaded_ns),
+            in_recovery: machine.and_then(overload::in_recovery),
+            under_load: Overload::of(&run.observations).for_most_of(&(0..load_ns)),
             disk_full_ns: machine.and_then(|machine| machine.disk_full_ns),
             failed_kill: machine.and_then(|machine| machine.failed_kill.clone()),
             shortage: shortage(&run.observations),
@@ -100,12 +99,11 @@ impl Trouble {
 
     /// The checks `outages` and `calm` look at the time of each breach instead.
     fn starvation(&self, class: Class) -> Option<Excuse> {
-        let duration_ns = match class {
-            Class::NoRecovery => self.starved_recovery_ns?,
-            Class::ServiceLevel => self.starved_load_ns?,
-            _ => return None,
-        };
-        Some(Excuse::Starved { duration_ns })
+        match class {
+            Class::NoRecovery => self.in_recovery.clone(),
+            Class::ServiceLevel => self.under_load.clone(),
+            _ => None,
+        }
     }
 
     fn is_before_full_disk(&self, failure: &CheckFailure) -> bool {
@@ -225,11 +223,11 @@ mod tests {
     #[test]
     fn a_starved_machine_doubts_only_the_deadline_of_its_time() {
         let of_recovery = Trouble {
-            starved_recovery_ns: Some(7),
+            in_recovery: Some(Excuse::Starved { duration_ns: 7 }),
             ..Trouble::default()
         };
         let of_load = Trouble {
-            starved_load_ns: Some(7),
+            under_load: Some(Excuse::Starved { duration_ns: 7 }),
             ..Trouble::default()
         };
 

@@ -30,6 +30,7 @@ mod losses;
 mod machine;
 mod old_data;
 mod output;
+mod overload;
 mod promises;
 mod redelivery;
 pub mod revisions;

@@ -27,7 +27,7 @@ impl Pauses {
         }))
     }
 
-    /// Finds the periods in which the machine had far more work than CPUs, or did not run the harness.
+    /// Finds the periods in which the machine kept the harness or a node from the CPUs or the disks.
     pub fn overloads(observations: &[Observation]) -> Pauses {
         Pauses::new(observations.iter().filter_map(|seen| match seen {
             Observation::Stall {
@@ -37,21 +37,13 @@ impl Pauses {
             | Observation::Overload {
                 time_ns,
                 duration_ns,
-            } => Some(time_ns.saturating_sub(*duration_ns)..*time_ns),
-            _ => None,
-        }))
-    }
-
-    /// Finds those periods, and the periods in which single threads may have waited long for a CPU.
-    pub fn crowds(observations: &[Observation]) -> Pauses {
-        let crowded = observations.iter().filter_map(|seen| match seen {
-            Observation::Crowded {
+            }
+            | Observation::BusyDisk {
                 time_ns,
                 duration_ns,
             } => Some(time_ns.saturating_sub(*duration_ns)..*time_ns),
             _ => None,
-        });
-        Pauses::new(crowded.chain(Pauses::overloads(observations).periods_ns))
+        }))
     }
 
     /// Joins any periods.

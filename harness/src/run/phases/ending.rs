@@ -163,10 +163,7 @@ impl PhaseRecords {
 
             client_errors: None,
             files: BTreeMap::new(),
-            machine: MachineTrouble {
-                starved_recovery_ns: failed.and_then(|failed| failed.starved).map(nanos),
-                ..MachineTrouble::default()
-            },
+            machine: failed.map_or_else(MachineTrouble::default, |failed| failed.machine.clone()),
         }
     }
 }
@@ -221,7 +218,7 @@ mod tests {
             },
             causes: Vec::new(),
             silent: vec!["n2".into()],
-            starved: None,
+            machine: MachineTrouble::default(),
         }));
         let ending = recorded.flatten();
 

@@ -19,6 +19,8 @@ use records::node::NodeId;
 use records::plan::layout::Group;
 use records::run::cause::{Cause, DID_NOT_ANSWER, Kind, Obstacle, Unrecovered};
 use records::run::observation::NodeStatus;
+use records::run::run_end::MachineTrouble;
+use stdx::clock::nanos;
 
 /// Time limit for the recovery if a node stays down after a crash. The cluster can then recover only in part.
 const BOUND_IN_PART: Duration = Duration::from_secs(2);
@@ -105,15 +107,18 @@ pub struct FailedRecovery {
     pub causes: Vec<Cause>,
     /// Nodes that did not answer.
     pub silent: Vec<String>,
-    /// Time for which the machine was starved, if that was most of the wait.
-    pub starved: Option<Duration>,
+    /// The length of the wait, and the overload during it.
+    pub machine: MachineTrouble,
 }
 
 impl FailedRecovery {
     /// Diagnoses a cluster that has not recovered since a moment.
     pub async fn of(problem: Problem, cluster: &Cluster, since: Instant) -> FailedRecovery {
-        let starved = cluster.cores().starved_since(since);
-        let starved = (2 * starved > since.elapsed()).then_some(starved);
+        let machine = MachineTrouble {
+            starved_recovery_ns: Some(nanos(cluster.cores().starved_since(since))),
+            recovery_wait_ns: Some(nanos(since.elapsed())),
+            ..MachineTrouble::default()
+        };
         let silent = cluster.diagnosis().waits(since).await.into_iter();
 
         let causes = if problem.has_ended() {
@@ -127,7 +132,7 @@ impl FailedRecovery {
 
         FailedRecovery {
             problem,
-            starved,
+            machine,
             silent: silent.map(|(node, _)| node.to_string()).collect(),
             causes,
         }

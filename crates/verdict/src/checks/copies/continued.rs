@@ -12,6 +12,7 @@ use crate::checks::catalogue::Check;
 use crate::checks::gaps::Gaps;
 use crate::checks::losses::Losses;
 use crate::checks::{Input, Output, USUAL_BUDGET, calls, promises};
+use crate::checks::machine::Trouble;
 use crate::failures::{Records, fault_of};
 use records::run::assertions::{Assertion, Assertions};
 use records::run::crash_states::{Crash, CrashState};
@@ -119,7 +120,8 @@ impl FirstRun<'_> {
             final_state: OnceCell::new(),
             outputs: Vec::new(),
         };
-        input.run_rows(rows, |_| None);
+        let machine = Trouble::of(run);
+        input.run_rows(rows, |failure| machine.excuse(failure));
         Ok(input.outputs)
     }
 }

@@ -23,10 +23,11 @@ use workloads::allowances::When;
 use workloads::ledger::{self, Ledger};
 
 use crate::checks::catalogue::{self, Check};
-use crate::checks::{Input, Output, counted_failures};
+use crate::checks::{Input, Output, counted_failures, distinct_excuses};
 use crate::failures::{self, CheckFailure, Class, Failure, Records};
 use console::counts::{count, counted};
 use console::excerpt::excerpt;
+use records::result::excuse::Excuse;
 use records::result::failure::output::{is_error, message_in_output};
 use records::run::backups::Backup;
 use records::run::calls;
@@ -277,6 +278,11 @@ impl<'a> FirstRun<'a> {
             }
             if !judgement.problems.is_empty() {
                 break;
+            }
+
+            let mut excused = outputs.iter().flat_map(distinct_excuses);
+            if let Some(doubt) = excused.find(|it| matches!(it.excuse, Excuse::Starved { .. })) {
+                judgement.doubt = Some(format!("{}; but {}", doubt.symptom.title(), doubt.excuse));
             }
         }
         Ok(())

@@ -92,7 +92,7 @@ fn fair_try<'a>(evidence: &Evidence<'a>, run: &'a ActionRun) -> Option<Try<'a>> 
         None => position(&run.node, began_ns) > earlier,
     };
     let is_fair = is_ready
-        && evidence.starved.within_ns(before_ns, run.time_ns) == 0
+        && evidence.overload.within_ns(&(before_ns..run.time_ns)) == 0
         && periods.iter().all(|period| !period.has_latency);
 
     (is_fair || problem.is_none()).then(|| Try {

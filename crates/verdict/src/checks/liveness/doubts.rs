@@ -11,7 +11,7 @@
 //!
 //! | it says | if |
 //! |---|---|
-//! | the machine was starved | for much of the time it did not run the harness, waited for its own disks, or was so overloaded that most nodes answered late. Without a status from the nodes, every overload counts. |
+//! | the machine was starved | without the [overload](crate::checks::overload), the standstill is within its limit |
 //! | an operator's action ran | actions took much of the time, but began after the service had stopped |
 //! | latency may have stretched a transfer | the run has old data, the links of the core have latency, and one of its nodes is behind its leader |
 //! | it showed progress | followers got further or fetched a new leader's backlog, reads found new values, or a read with a longer timeout was answered. A database that refuses all writes at once is not slow: some must keep timing out. |
@@ -54,7 +54,7 @@ pub(super) fn about_time(evidence: &Evidence<'_>, gap_ns: &Range<u64>) -> Option
 
 /// Returns the doubt that accounts for more of a time: the machine or the operator.
 pub(super) fn starved_or_operated(evidence: &Evidence<'_>, time_ns: &Range<u64>) -> Excuse {
-    let starved_ns = evidence.starved.within_ns(time_ns.start, time_ns.end);
+    let starved_ns = evidence.overload.within_ns(time_ns);
     let operated_ns = evidence.operated.within_ns(time_ns.start, time_ns.end);
 
     if starved_ns >= operated_ns {

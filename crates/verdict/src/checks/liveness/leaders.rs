@@ -3,8 +3,8 @@
 //! A node that misses one heartbeat on a busy machine rightly starts an election. So a loss counts only if every node of the
 //! core was evidently running before it, and only several such losses are a breach.
 //!
-//! Four losses within 30 s are a breach, unless members change, or a late node or more than four runnable threads for
-//! each core explain most losses. The 30 s grow with the limit of a standstill.
+//! Four losses within 30 s are a breach, unless members change, or a late node or a busy machine explains most losses.
+//! The 30 s grow with the limit of a standstill.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -94,9 +94,7 @@ fn losses_of(evidence: &Evidence<'_>, span: &Span, node: &str) -> Vec<Loss> {
             claimed_ns.saturating_sub(nanos(evidence.failover().max(CAUSE_WITHIN)))..answered_ns;
         if evidence.operated.within_ns(cause_ns.start, cause_ns.end) == 0 {
             // One thread that waits for a CPU can cost the leadership, while another one answers the monitor in time.
-            let was_busy = [&evidence.starved, &evidence.crowded]
-                .iter()
-                .any(|times| times.within_ns(cause_ns.start, cause_ns.end) > 0);
+            let was_busy = evidence.overload.may_have_delayed(&cause_ns);
 
             losses.push(Loss {
                 time_ns: claimed_ns..answered_ns,

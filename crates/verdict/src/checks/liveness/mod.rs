@@ -10,7 +10,6 @@ mod laggards;
 mod leaders;
 mod partial;
 mod standstills;
-mod starvation;
 #[cfg(test)]
 mod tests;
 
@@ -19,6 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
+use crate::checks::overload::Overload;
 use crate::checks::{Output, StoredRun};
 use crate::failures::CheckFailure;
 use crate::failures::excuse;
@@ -49,10 +49,7 @@ struct Evidence<'a> {
     limit: Duration,
     /// `None` without the promise `serves_through`.
     promised: Option<Terms>,
-    /// Times in which the machine may be to blame.
-    starved: Pauses,
-    /// Times in which threads waited for a CPU, even if the nodes answered promptly.
-    crowded: Pauses,
+    overload: Overload,
     /// Times in which an operator's action ran.
     operated: Pauses,
     actions: Vec<&'a ActionRun>,
@@ -279,15 +276,13 @@ impl<'a> Evidence<'a> {
                 kinds,
                 latency: true,
             }),
-            starved: Pauses::new([]),
-            crowded: Pauses::crowds(&run.observations),
+            overload: Overload::of(&run.observations),
             operated: Pauses::new(actions.iter().map(|action| action.time_ns())),
             actions,
             statuses,
             backlogs: BTreeMap::new(),
         };
 
-        evidence.starved = starvation::times(&evidence);
         evidence.backlogs = doubts::backlogs(&evidence);
         Some(evidence)
     }
@@ -373,11 +368,11 @@ impl<'a> Evidence<'a> {
 
     /// Returns the length of a time, without the parts in which the machine or the operator may be to blame.
     fn own_time(&self, time_ns: &Range<u64>) -> Duration {
-        let excused_ns = [&self.starved, &self.operated]
-            .map(|times| times.within_ns(time_ns.start, time_ns.end));
+        let excused_ns =
+            self.overload.within_ns(time_ns) + self.operated.within_ns(time_ns.start, time_ns.end);
         let length_ns = time_ns.end.saturating_sub(time_ns.start);
 
-        Duration::from_nanos(length_ns.saturating_sub(excused_ns.iter().sum()))
+        Duration::from_nanos(length_ns.saturating_sub(excused_ns))
     }
 
     /// Returns the time that a failover takes, as far as anything says so.

@@ -42,8 +42,6 @@ struct Story {
     position: fn(u64, &str) -> u64,
     /// Entries in its log beyond that.
     unapplied: fn(u64, &str) -> u64,
-    /// Time between two answers of a node to the monitor.
-    asked_every: usize,
     others: Vec<Observation>,
 }
 
@@ -105,7 +103,6 @@ impl Story {
             leader: |_| ("n1", 1),
             position: |at, _| at + 1,
             unapplied: |_, _| 0,
-            asked_every: 1,
             others: Vec::new(),
         }
     }
@@ -208,7 +205,6 @@ impl Story {
         let mut observations = Vec::from_iter(periods.map(Observation::Majority));
         observations.extend(
             (0..END)
-                .step_by(self.asked_every)
                 .flat_map(|at| NODES.map(|node| self.status(at, node))),
         );
         observations.extend(self.others.clone());
@@ -289,8 +285,6 @@ fn a_starved_machine_and_a_slow_database_are_no_outage() {
         time_ns: 360 * TENTH,
         duration_ns: 120 * TENTH,
     });
-    starved.expect("XX: the cluster stood still");
-    starved.asked_every = 3;
     assert_excused!(starved.run(), Unknown, Excuse::Starved { .. });
 
     let mut replicates = Story::stuck_under(OneWayCut);

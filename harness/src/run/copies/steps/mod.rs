@@ -18,7 +18,6 @@ use crate::run::calls::checks::Checks;
 use crate::run::calls::in_copy::{Called, Host};
 use crate::run::phases::clients::Clients;
 use crate::run::phases::{Testbed, shutdown};
-use cluster::Cluster;
 use cluster::copies::Origin;
 use cluster::health::recovery::{FailedRecovery, Problem};
 use cluster::sdk::Sdk;
@@ -26,7 +25,6 @@ use console::exit::Error;
 use records::run::cause::{self, Unrecovered};
 use records::run::copies::{CopyResult, CopyRun, Outcome};
 use records::run::load;
-use records::run::observation::Observation;
 use records::run::run_end::RunEnd;
 use stdx::clock::nanos;
 use verdict::checks::copies::contents;
@@ -143,6 +141,7 @@ impl Steps<'_> {
             ending.obstacles.clone_from(&failed.problem.obstacles);
             ending.silent.clone_from(&failed.silent);
             ending.causes.clone_from(&failed.causes);
+            ending.machine.clone_from(&failed.machine);
         }
         ending.causes.extend(logs.crashes.causes);
 
@@ -154,16 +153,6 @@ impl Steps<'_> {
             broken_assertions: called.broken,
             ..CopyRun::default()
         };
-        if let Some(failed) = &failed
-            && run.ending.node_failures.is_empty()
-            && was_starved(cluster)
-        {
-            let problem = &failed.problem.words;
-            let reason = format!(
-                "the copy did not recover in time, but the machine was overloaded ({problem})"
-            );
-            return Ok(Outcome::Undecided(reason).into());
-        }
         let has_written = run
             .events
             .iter()
@@ -328,16 +317,4 @@ fn result_of(run: CopyRun, key: Option<String>) -> CopyResult {
         is_volatile: false,
         run: Some(Box::new(run)),
     }
-}
-
-/// Returns true if the machine was too busy for half of the life of a cluster.
-fn was_starved(cluster: &Cluster) -> bool {
-    let observations = load::observations(cluster.addresses().folder()).unwrap_or_default();
-    let starved_ns = observations.iter().map(|observation| match observation {
-        Observation::Stall { duration_ns, .. }
-        | Observation::Overload { duration_ns, .. }
-        | Observation::BusyDisk { duration_ns, .. } => *duration_ns,
-        _ => 0,
-    });
-    starved_ns.sum::<u64>() > cluster.now_ns() / 2
 }
