@@ -41,6 +41,7 @@ mod damage;
 mod disk_faults;
 mod disk_full;
 mod evict;
+mod excluded;
 mod failpoint;
 mod fd_exhaustion;
 mod flaky;

@@ -103,8 +103,6 @@ pub struct Weights {
     pub theme: Option<(Theme, u32)>,
     /// Whether other faults would only keep it from acting, so that its episodes have none.
     pub is_solitary: bool,
-    /// Fault that it always includes. The swarm leaves both out if that one voids the promises.
-    pub includes: Option<&'static str>,
     /// Value of its first setting that leaves few copies of the data. Only episodes that harm no disk may draw it.
     pub risky: Option<&'static str>,
 }
@@ -120,7 +118,6 @@ impl Weights {
             later,
             theme: None,
             is_solitary: false,
-            includes: None,
             risky: None,
         }
     }

@@ -88,6 +88,7 @@ impl Settings {
     /// # Errors
     /// There is no such group, or the settings name a node that the fault must not hit. The text has the reason.
     pub fn views(&self, whole: &View) -> Result<Vec<View>, String> {
+        super::excluded::admit(self, whole)?;
         let layout = &whole.layout;
         let (relative, fixed): (Vec<Role>, Vec<Role>) = (self.roles().into_iter())
             .partition(|role| matches!(role, Role::Leader | Role::Follower(_)));

@@ -125,6 +125,12 @@ pub(super) struct Props {
     pub(super) links: Links,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) hides_writes: bool,
+    /// The faults and actions that no optional step may do.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    void_under: Vec<String>,
+    /// Kills are left out while this many nodes are down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) most_down: Option<usize>,
 }
 
 impl Props {
@@ -132,9 +138,21 @@ impl Props {
         Props {
             draw: rng.random(),
             hides_writes: view.hides_writes,
+            void_under: view.promises.void_under.clone(),
+            most_down: None,
             means: process_faults::means(view),
             links: Links::touching(&view.nodes, &view.hosts(), Direction::Both),
         }
+    }
+
+    /// Returns false if the user has excluded the fault or the action with this name.
+    pub(super) fn allows(&self, name: &str) -> bool {
+        self.void_under.iter().all(|void| void != name)
+    }
+
+    /// Returns true if disks may stall before a kill, so that they have something to lose.
+    pub(super) fn stalls_disks(&self) -> bool {
+        self.means == CrashModel::PowerLoss && self.allows(facts::DISK_STALL.name)
     }
 
     /// Restores links, disks and processes. Returns what the links have counted since `before`.
@@ -411,7 +429,7 @@ impl<'a> Stage<'a> {
 
     /// Kills these nodes at the same moment. They stay down until [`Stage::start`].
     pub(super) async fn kill(&mut self, nodes: &[NodeId]) -> Result<(), String> {
-        if self.props.means == CrashModel::PowerLoss && self.chance(0.5) {
+        if self.props.stalls_disks() && self.chance(0.5) {
             // So they have something to lose.
             let hang = Duration::from_millis(self.rng.random_range(5..60));
             process_faults::hang(self.cluster, self.fault, nodes, hang, None).await;
@@ -422,6 +440,7 @@ impl<'a> Stage<'a> {
     /// Does the same without a stall of their disks.
     pub(super) async fn kill_at_once(&self, nodes: &[NodeId]) -> Result<(), String> {
         let (cluster, fault, how) = (self.cluster, self.fault, How::kill(self.props.means));
+        let nodes = &nodes[..nodes.len().min(self.kills_left())];
         self.step_log().begin_kill(nodes);
         if self.hits_whole_nodes() {
             cluster.processes().freeze(nodes);
@@ -430,6 +449,16 @@ impl<'a> Stage<'a> {
             process_faults::end(cluster, fault, node, how, None).await?;
         }
         Ok(())
+    }
+
+    /// Returns how many more nodes the scenario may take down.
+    pub(super) fn kills_left(&self) -> usize {
+        let Some(most) = self.props.most_down else {
+            return usize::MAX;
+        };
+        let processes = self.cluster.processes();
+        let down = self.group.iter().filter(|node| !processes.is_running(**node));
+        most.saturating_sub(down.count())
     }
 
     /// Starts these nodes, if the scenario keeps them down.

@@ -27,6 +27,16 @@ word_enum! {
     }
 }
 
+impl Way {
+    fn plain_fault(self) -> &'static str {
+        match self {
+            Way::Cut => facts::PARTITION.name,
+            Way::Stop => facts::PAUSE.name,
+            Way::Kill => facts::KILL.name,
+        }
+    }
+}
+
 #[derive(Serialize, Deserialize)]
 struct Swizzle {
     how: Way,
@@ -53,7 +63,9 @@ impl Injector for Swizzle {
             (Shape::All, 40),
         ];
         let (shape, targets) = victims(view, settings, &weights, rng);
-        let drawn = *Way::ALL.choose(rng).unwrap_or(&Way::Cut);
+        let mut ways = Way::ALL.to_vec();
+        ways.retain(|way| !view.promises.are_void_under(way.plain_fault()));
+        let drawn = *ways.choose(rng).unwrap_or(&Way::Cut);
         let how = settings.word("how").unwrap_or(drawn);
         let mut turns = [targets.clone(), targets.clone()];
         turns.iter_mut().for_each(|turns| turns.shuffle(rng));

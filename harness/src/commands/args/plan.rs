@@ -37,10 +37,11 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     }
 
     let crash_model = crash_model(args, system, sandbox)?;
-    let view = faults::View {
-        keeps_power: crash_model == CrashModel::Process,
-        ..faults::View::of(system.capabilities(), args.nodes)
-    };
+    let mut view = faults::View::of(system.capabilities(), args.nodes);
+    view.keeps_power = crash_model == CrashModel::Process;
+    if args.strict {
+        view.promises = view.promises.demands();
+    }
     let target = target(args, system, links)?;
     let stimulus = stimulus(args, system, &view)?;
 

@@ -101,7 +101,7 @@ pub fn of(
     let promises = plan.promised();
     let is_void = |name: &str| promises.are_void_under(name);
     let faults =
-        faults.filter(|name| !is_void(name) && !record(name).swarm.includes.is_some_and(is_void));
+        faults.filter(|name| !is_void(name));
     // Many databases trust their files, so damage needs a promise.
     let detects_damage = !promises.detects_damage_in.is_empty();
     let faults = faults.filter(|name| detects_damage || !record(name).leaves_damage);
@@ -109,7 +109,9 @@ pub fn of(
     let is_chosen = given.has("crash-model") || is_void(nemesis::faults::POWER_LOSS.name);
     let keeps_power = is_chosen && plan.contract.crash_model == CrashModel::Process;
     let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
-    let view = View::of(can, largest);
+    let view = View {
+ promises: promises.clone(),
+ ..View::of(can, largest) };
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));
     let workloads = system.capabilities().workloads();
     let faults = Vec::from_iter(faults.map(String::from));

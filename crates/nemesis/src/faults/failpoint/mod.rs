@@ -34,10 +34,6 @@ use records::plan::Stimulus;
 /// The fault `failpoint`.
 pub const FAILPOINT: Fault = Fault {
     facts: &facts::FAILPOINT,
-    swarm: Weights {
-        includes: Some(facts::PAUSE.name),
-        ..Weights::USUAL
-    },
     settings: &[
         TARGETS,
         FUNCTION,

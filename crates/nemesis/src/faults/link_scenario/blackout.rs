@@ -52,7 +52,7 @@ pub(super) async fn blackout(stage: &mut Stage<'_>) -> Result<(), String> {
 
 /// Stalls these disks until writes queue up. Often one of them then finishes a few syncs, so that the power fails between two batches.
 async fn let_disks_lag(stage: &mut Stage<'_>, nodes: &[NodeId]) {
-    if stage.props.means != CrashModel::PowerLoss || stage.chance(0.15) {
+    if !stage.props.stalls_disks() || stage.chance(0.15) {
         return;
     }
 

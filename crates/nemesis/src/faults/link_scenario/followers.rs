@@ -53,7 +53,10 @@ pub(super) async fn catch_up(stage: &mut Stage<'_>) -> Result<(), String> {
         });
         stage.work(0.2..0.6).await;
     }
-    if stage.chance(0.5) && stage.cluster.disks().are_mounted() && stage.hits_whole_nodes() {
+    let may_lose_power = stage.props.means == CrashModel::PowerLoss
+        && stage.props.most_down != Some(0)
+        && stage.cluster.disks().are_mounted();
+    if stage.chance(0.5) && may_lose_power && stage.hits_whole_nodes() {
         crash_while_catching_up(stage, laggard).await?;
     } else {
         stage.connect_all();
@@ -128,6 +131,7 @@ pub(super) fn plain_action<'a>(stage: &mut Stage<'a>, nodes: &[NodeId]) -> Optio
         let action = &all[*name];
         let is_anywhere = matches!(action.on_or_usual(name), None | Some(On::Any | On::All));
         is_anywhere
+            && stage.props.allows(name)
             && nodes
                 .iter()
                 .all(|node| action.runs_on(cluster.addresses().layout().service_of(*node)))
@@ -203,6 +207,7 @@ async fn depend_on(stage: &mut Stage<'_>, node: NodeId) -> Result<(), String> {
     let leader = stage.leader_now().filter(|leader| *leader != node);
     if let Some(leader) = leader
         && stage.chance(0.4)
+        && stage.props.allows(actions::TRANSFER_LEADER)
         && stage.cluster.members().led().contains(&leader)
         && stage
             .act(

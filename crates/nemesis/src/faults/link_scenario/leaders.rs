@@ -11,7 +11,7 @@ pub(super) async fn late_messages(stage: &mut Stage<'_>) -> Result<(), String> {
     let leader = stage.nodes[0];
     let mut links = stage.props.links.of(leader).0;
     links.shuffle(&mut stage.rng);
-    let is_paused = stage.chance(0.7);
+    let is_paused = stage.chance(0.7) && stage.props.allows(facts::PAUSE.name);
     let hold = Rule::Hold(Duration::from_millis(stage.rng.random_range(0..8)));
     let first = stage.rng.random_range(0..=links.len());
     let mut held = Vec::new();

@@ -19,6 +19,7 @@ mod leaders;
 mod members;
 mod sequences;
 
+use super::excluded;
 use super::link_faults::effect_on;
 use super::prelude::*;
 use super::rot::Rot;
@@ -29,6 +30,7 @@ use super::stage::{self, Props, Stage};
 use cluster::deployment::actions::ADD_MEMBER;
 use disks::Failing;
 pub(super) use followers::run_an_action;
+use records::plan::MaxDown;
 use records::run::observation::Harm;
 
 /// The fault `link-scenario`.
@@ -92,6 +94,44 @@ impl Script {
             None => self,
         }
     }
+
+    /// Returns the faults that it cannot do without, beside its cuts.
+    fn includes(self) -> &'static [&'static str] {
+        match self.named_for(false) {
+            Script::BadDisk
+            | Script::Blackout
+            | Script::BrokenTransfer
+            | Script::DamagedCopy
+            | Script::Failover
+            | Script::Rollback => &[facts::KILL.name],
+            Script::PausedLeader => &[facts::PAUSE.name],
+            Script::NewMembers => &[facts::MEMBERSHIP.name],
+            _ => &[],
+        }
+    }
+
+    /// Refuses a scenario that would do what the user has excluded.
+    fn admit(self, view: &View) -> Result<(), String> {
+        if self == Script::Blackout && is_limited(view) {
+            return Err("a blackout takes all nodes down: raise --max-down".into());
+        }
+        excluded::admit_all(self.includes(), view)
+    }
+
+    /// Returns the limit for its kills. The scenarios of disks kill one node, and must do so before they go on.
+    fn most_down(self, view: &View) -> Option<usize> {
+        match self {
+            Script::BadDisk | Script::DamagedCopy => None,
+            _ if view.promises.are_void_under(facts::KILL.name) => Some(0),
+            // The scenario has reserved one node of the limit, and other faults may take the rest.
+            _ => is_limited(view).then_some(1),
+        }
+    }
+}
+
+/// Returns true if `--max-down` rules out that all nodes are down at once.
+fn is_limited(view: &View) -> bool {
+    matches!(view.most_down, MaxDown::Nodes(most) if usize::from(most) < view.nodes.len())
 }
 
 /// Returns false if such a database gets the scenario under another name.
@@ -182,7 +222,8 @@ fn admits(settings: &Settings, view: &View) -> Result<(), String> {
         Some(Script::NewMembers) if view.nodes != view.layout.led() => {
             "the scenario new-members must be free to hit all nodes among which the leader is"
         }
-        _ => return Ok(()),
+        Some(script) => return script.admit(view),
+        None => return Ok(()),
     };
     Err(problem.into())
 }
@@ -218,7 +259,8 @@ impl Injector for LinkScenario {
         let failing = Failing::possible(view).choose(rng).copied();
         let promised = &view.promises.detects_damage_in;
         let is_of_program = settings.spec.text(PROGRAM.name).is_some();
-        let weight = |(script, weight, _)| match script {
+        let weight = |(script, weight, _): (Script, u32, &str)| match script {
+            _ if script.admit(view).is_err() => (script, 0),
             // Only kills and pauses can single out a program.
             Script::DeafLeader | Script::LateMessages if is_of_program => (script, 0),
             Script::BadDisk if failing.is_none() => (script, 0),
@@ -243,13 +285,15 @@ impl Injector for LinkScenario {
         let happened = row
             .map_or("", |(.., words)| words)
             .replace("{leader}", view.leader_in_words());
+        let mut props = Props::draw(view, rng);
+        props.most_down = name.most_down(view);
         Planned {
             shape: name.word(),
             description: format!("{happened} ({name})"),
             targets: view.nodes.clone(),
             parameters: Self {
                 name,
-                props: Props::draw(view, rng),
+                props,
                 failover_ms: Millis::of(failover),
                 outage_ms: outage.map(Millis::of),
 
@@ -399,6 +443,30 @@ fn disks_fail_only_as_far_as_the_promises_allow() {
     let check = |text| admits(&parsed(text), &View::default());
     assert!(check("link-scenario:damaged-copy").is_err());
     assert!(check("link-scenario").is_ok());
+}
+
+#[test]
+fn no_scenario_is_drawn_that_needs_what_the_user_has_excluded() {
+    let mut view = View {
+        nodes: (1..=3).map(NodeId).collect(),
+        ..View::default()
+    };
+    let drawn = |view: &View| {
+        let rng = &mut StdRng::seed_from_u64(1);
+        let all = (0..300).map(|_| LinkScenario::plan(view, &parsed("link-scenario"), rng));
+        let all = all.map(|one| (one.shape, one.parameters.props.most_down));
+        Vec::from_iter(std::collections::BTreeSet::from_iter(all))
+    };
+    assert!(drawn(&view).contains(&("blackout", None)));
+
+    view.most_down = MaxDown::Nodes(2);
+    let limited = drawn(&view);
+    assert!(limited.iter().all(|(name, most)| *name != "blackout" && *most == Some(1)));
+    assert!(admits(&parsed("link-scenario:blackout"), &view).is_err());
+
+    view.promises.void_under = vec!["kill".into(), "pause".into()];
+    let expected = ["catch-up", "deaf-leader", "late-messages", "majorities", "quiet"];
+    assert_eq!(drawn(&view), expected.map(|name| (name, Some(0))));
 }
 
 #[test]
