@@ -197,8 +197,8 @@ impl RepeatCommand {
         if let Some(keep) = self.keep {
             flags += &format!(" --keep {}", keep.name());
         }
-        if plan.contract.interrupted_is_unknown {
-            flags += " --interrupted-is unknown";
+        if !plan.contract.interrupted_is_unknown {
+            flags += " --interrupted-is verdict";
         }
         for name in &self.variables {
             flags += &format!(" --pass-env {}", quoted_path(name.as_ref()));

@@ -2,7 +2,7 @@
 //!
 //! A run starts only if it is likely to fit. One that overruns is interrupted shortly before the end, and then killed.
 //! It keeps the failures that it has shown, and is otherwise unknown. The next night replays the last five such runs,
-//! right after its open findings.
+//! right after its open findings. A run that was waiting for a recovery comes before those.
 //!
 //! A database that fails to start three times in a row gets no more runs.
 

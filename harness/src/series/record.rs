@@ -7,8 +7,9 @@ use crate::series::{Job, reproducer};
 use console::exit::RunVerdict;
 use console::secrets;
 use records::result::obligations::{Shortfall, Subject, Unmet};
+use records::run::{load, observation};
 use records::series::record::{Purpose, Record};
-use verdict::checks;
+use verdict::checks::{self, catalogue};
 pub use verdict::record::{read, verdict};
 
 /// Time after the recovery from which last commands that a limit interrupts count as hung.
@@ -36,7 +37,7 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome) -> Record {
     }
 
     if let Some(limit) = &outcome.cut_short {
-        let recovery = records::run::load::ending(&outcome.folder)
+        let recovery = load::ending(&outcome.folder)
             .ok()
             .flatten()
             .and_then(|ending| {
@@ -45,11 +46,16 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome) -> Record {
                 ))
             });
         let has_hung = recovery.is_some_and(|recovered| outcome.took > recovered + HUNG_AFTER);
+        if recovery.is_none() && record.failures.is_empty() {
+            let observations = load::observations(&outcome.folder).unwrap_or_default();
+            record.awaited = observation::awaited(&observations).map(String::from);
+        }
         cut_short(&mut record, limit, has_hung);
     }
 
     let has_failures = !record.failures.is_empty() || !record.start_crashes.is_empty();
-    if has_failures || record.lacked_time && record.purpose != Purpose::Survey {
+    let was_waiting = record.awaited.is_some();
+    if has_failures || was_waiting || record.lacked_time && record.purpose != Purpose::Survey {
         record.reproducer = reproducer(&outcome.folder, plan).ok().map(Box::new);
     }
 
@@ -60,6 +66,7 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome) -> Record {
         .filter(|_| record.failures.is_empty())
     {
         retry.plan.stimulus.time = plan.stimulus.time;
+        retry.was_waiting = was_waiting;
     }
 
     without_secrets(record)
@@ -69,6 +76,7 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome) -> Record {
 pub fn without_secrets(mut record: Record) -> Record {
     let secrets = secrets::current();
     secrets.mask_in(&mut record.sentence);
+    secrets.mask_in(&mut record.awaited);
     secrets.mask_in(&mut record.failures);
     secrets.mask_in(&mut record.start_crashes);
     secrets.mask_in(&mut record.assertions);
@@ -104,6 +112,10 @@ fn check_if_killed(outcome: &Outcome) -> Option<RunVerdict> {
 fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
     record.lacked_time = true;
 
+    // The interrupt was the limit's, and not the user's.
+    let interrupted = Subject::Check(catalogue::INTERRUPTED.name.into());
+    record.unmet.retain(|unmet| unmet.subject != interrupted);
+
     // Other runs can make up for what the limit has taken.
     let was_killed = record
         .unmet
@@ -123,6 +135,8 @@ fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
             .find(|unmet| !unmet.is_forgivable() || is_command(unmet));
 
         record.sentence = format!("cut short: {limit}");
+        let awaited = record.awaited.iter();
+        record.sentence.extend(awaited.map(|problem| format!("; the cluster had not recovered yet: {problem}")));
         record.sentence.extend(gap.map(|gap| format!("; {gap}")));
     }
 }

@@ -16,11 +16,11 @@ fn interrupted(out: &Path, arguments: &[&str], how: nix::sys::signal::Signal) ->
 
 #[test]
 #[ignore = "a live run"]
-fn live_an_interrupted_run_says_so_and_can_count_as_unknown() {
+fn live_an_interrupted_run_says_so_and_is_unknown_by_default() {
     use nix::sys::signal::Signal::{SIGINT, SIGTERM};
     let cases: [(&[&str], _, i32); 2] = [
-        (&["--repeat", "3"], SIGINT, 0),
-        (&["--interrupted-is", "unknown"], SIGTERM, 2),
+        (&["--repeat", "3"], SIGINT, 2),
+        (&["--interrupted-is", "verdict"], SIGTERM, 0),
     ];
     for (arguments, how, code) in cases {
         let out = tempfile::tempdir().expect("a folder");

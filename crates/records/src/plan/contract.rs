@@ -33,7 +33,7 @@ pub struct Contract {
     pub checks: Vec<String>,
     /// Limits that a flag or the system file has set.
     pub limits: TimeLimits,
-    /// True if an interrupted run ends as unknown, unless it found a violation.
+    /// True if an interrupted run ends as unknown, unless it has failed.
     pub interrupted_is_unknown: bool,
 }
 

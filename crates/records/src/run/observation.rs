@@ -62,6 +62,13 @@ pub enum Observation {
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
+    /// State of a long wait for a recovery. A run that is killed during the wait has no other record of it.
+    Awaited {
+        /// Time of the look at the nodes.
+        time_ns: u64,
+        /// What the cluster still lacks, as a clause. `None` once the wait has succeeded.
+        problem: Option<String>,
+    },
     /// Moment at which the harness could open no more files. Its connections then failed whatever
     /// the nodes did.
     OutOfDescriptors {
@@ -304,6 +311,14 @@ pub struct FollowerStatus {
     pub applied: u64,
 }
 
+/// Returns what the cluster lacked at the end of the last long wait for a recovery. `None` if that wait succeeded.
+pub fn awaited(observations: &[Observation]) -> Option<&str> {
+    observations.iter().rev().find_map(|seen| match seen {
+        Observation::Awaited { problem, .. } => Some(problem.as_deref()),
+        _ => None,
+    })?
+}
+
 /// Returns the time of an observation, in nanoseconds since the run began.
 pub fn time_ns(observation: &Observation) -> u64 {
     match observation {
@@ -313,6 +328,7 @@ pub fn time_ns(observation: &Observation) -> u64 {
         | Observation::Overload { time_ns, .. }
         | Observation::Crowded { time_ns, .. }
         | Observation::BusyDisk { time_ns, .. }
+        | Observation::Awaited { time_ns, .. }
         | Observation::OutOfDescriptors { time_ns, .. }
         | Observation::Transition { time_ns, .. }
         | Observation::RolledBack { time_ns, .. }

@@ -95,6 +95,9 @@ pub struct Record {
     /// True if a limit took time that the run needed. The next night repeats it first.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub lacked_time: bool,
+    /// What its cluster still lacked for a recovery when that limit ended the run.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub awaited: Option<String>,
     /// True if the cluster did not start, although it usually does. A busy machine is the likely cause.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_stray_failed_start: bool,
@@ -199,6 +202,9 @@ pub struct Reproducer {
     pub faults_began_ns: Option<u64>,
     /// Parts of the plan that an experiment may change.
     pub freedom: Freedom,
+    /// True if a limit ended the run while it waited for a recovery. A node may have been stuck.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_waiting: bool,
 }
 
 /// Parts of a plan that an experiment may change, beside its faults and its load.

@@ -67,6 +67,10 @@ impl<'a> Header<'a> {
             return header("unknown", "unknown", format!("nothing new, but {unproven}"));
         }
 
+        if let Some(unfinished) = summary.unfinished_recovery() {
+            return header("unknown", "nothing new", excerpt(&unfinished, LONGEST_REASON));
+        }
+
         if let Some(reason) = why_too_early(summary, page.idle) {
             return header("unknown", TOO_EARLY, reason);
         }

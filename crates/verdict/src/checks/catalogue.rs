@@ -114,7 +114,7 @@ checks! {
     SERVICE_LEVEL = "service-level", Some(Class::ServiceLevel), [SLO, HISTORY, INJECTIONS, ENDING], slo::check;
     /// Checks that the harness itself had enough file descriptors and disk space, and that its kills acted.
     HARNESS = "harness", None, [], |on| machine::Trouble::of(on.run).check();
-    /// Checks that the run was not interrupted, if the user chose `--interrupted-is unknown`.
+    /// Checks that the run was not interrupted, unless the user chose `--interrupted-is verdict`.
     INTERRUPTED = "interrupted", None, [], |on| run_end::interrupted(on.run);
 }
 

@@ -10,6 +10,7 @@ use crate::metrics::rivals;
 use console::counts::counted;
 use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
 use records::run::cause::{self, Cause, Kind, Unrecovered};
+use records::run::observation;
 use records::run::run_end::RunEnd;
 
 /// Checks that the recovery after the last heal did not fail. [`recovery_observed`] says whether anybody saw it.
@@ -77,6 +78,16 @@ pub(super) fn recovery_observed(
     } else {
         subject.met(signs_of_recovery(run, ending))
     }
+}
+
+/// Says what the harness was waiting for, if the run ended before the recovery had its time.
+pub(super) fn recovery_awaited(run: &StoredRun) -> Option<Obligation> {
+    if run.ending.as_ref().is_some_and(|ending| !ending.recovery_cut_short) {
+        return None;
+    }
+    let problem = observation::awaited(&run.observations)?;
+    let reason = format!("the run was interrupted before the time limit of the recovery, when {problem}");
+    Some(Subject::Recovery.unmet(Shortfall::Interrupted, reason))
 }
 
 fn signs_of_recovery(run: Records<'_>, ending: &RunEnd) -> String {
@@ -183,7 +194,7 @@ pub(super) fn nodes(run: Records<'_>) -> Option<Output> {
 
 /// Without this check, a run that was cancelled after one second could pass as valid.
 pub(super) fn interrupted(run: &StoredRun) -> Option<Output> {
-    let summary = "the run was interrupted, which counts as unknown (--interrupted-is unknown)";
+    let summary = "the run was interrupted, so it has tested less than it was asked to";
     let counts = run.ending.as_ref()?.interrupted && run.plan.contract.interrupted_is_unknown;
     counts.then(|| Output::undecided(summary))
 }

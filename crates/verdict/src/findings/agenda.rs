@@ -10,7 +10,7 @@ use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
 use crate::findings::words;
 use records::plan::Stimulus;
-use records::series::record::Purpose;
+use records::series::record::{Purpose, Reproducer};
 
 /// Number of gone findings that a night repeats. They take turns.
 const REGRESSIONS: usize = 3;
@@ -39,6 +39,17 @@ pub struct FollowUp {
 }
 
 impl FollowUp {
+    fn retry(retry: &Reproducer) -> FollowUp {
+        FollowUp {
+            purpose: Purpose::Retry(retry.plan.stimulus.seed),
+            title: format!("seed {} again", retry.plan.stimulus.seed),
+            system: retry.plan.target.system.clone(),
+            stimulus: retry.plan.stimulus.clone(),
+            sought: None,
+            is_alone: false,
+        }
+    }
+
     fn of(finding: &Finding, purpose: Purpose, title: String, stimulus: Stimulus) -> FollowUp {
         FollowUp {
             purpose,
@@ -61,16 +72,12 @@ pub struct Agenda<'a> {
 }
 
 impl<'a> Agenda<'a> {
-    /// Returns the runs that begin a night: one repeat of each open finding, and then those that lacked time.
+    /// Returns the runs that begin a night: those that were still waiting for a recovery, one repeat of each open finding,
+    /// and then the other runs that lacked time.
     pub fn first(self) -> Vec<FollowUp> {
-        let retries = self.night.retries.iter().map(|retry| FollowUp {
-            purpose: Purpose::Retry(retry.plan.stimulus.seed),
-            title: format!("seed {} again", retry.plan.stimulus.seed),
-            system: retry.plan.target.system.clone(),
-            stimulus: retry.plan.stimulus.clone(),
-            sought: None,
-            is_alone: false,
-        });
+        let retries = self.night.retries.iter();
+        let waiting = retries.clone().filter(|retry| retry.was_waiting);
+        let others = retries.filter(|retry| !retry.was_waiting);
 
         let mut open = Vec::from_iter(self.repeatable().filter(|finding| {
             finding.state() == State::Open && finding.tonight == Counts::default()
@@ -78,8 +85,10 @@ impl<'a> Agenda<'a> {
         open.sort_by_key(|finding| (Reverse(nights_untested(finding)), finding.symptom().class));
 
         let repeats = open.into_iter().filter_map(|finding| self.repeat(finding));
-        repeats
-            .chain(retries)
+        waiting
+            .map(FollowUp::retry)
+            .chain(repeats)
+            .chain(others.map(FollowUp::retry))
             .filter(|run| self.running(&run.purpose) == 0)
             .collect()
     }

@@ -131,6 +131,8 @@ impl Night {
 
         let mut retries = self.retries.clone();
         retries.extend(tonight.filter_map(|record| record.reproducer.as_deref().cloned()));
+        // The oldest are forgotten first, but a run that may have had a stuck node comes last.
+        retries.sort_by_key(|retry| retry.was_waiting);
         retries.drain(..retries.len().saturating_sub(MOST_RETRIES));
 
         Memory {

@@ -109,6 +109,14 @@ impl<'a> Summary<'a> {
         finding.fails(self.known)
     }
 
+    /// Names a run that a limit ended while its cluster had not recovered. A node may have been stuck.
+    pub fn unfinished_recovery(&self) -> Option<String> {
+        self.runs.iter().find_map(|run| {
+            let problem = run.awaited.as_ref()?;
+            Some(format!("the time ended while seed {} waited for a recovery: {problem}", run.seed))
+        })
+    }
+
     /// Returns the verdict of the job. It is invalid if any run was, whatever else happened.
     pub fn verdict(&self, tolerance: Tolerance) -> RunVerdict {
         let standings = Vec::from_iter(self.runs.iter().map(|run| self.known.standing(run)));

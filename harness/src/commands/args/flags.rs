@@ -163,9 +163,9 @@ pub struct RunArgs {
     /// Stop the run as soon as a violation is certain or a node crashes.
     #[arg(long, hide_short_help = true, help_heading = JUDGED)]
     pub stop_on_violation: bool,
-    /// Exit code of an interrupted run: verdict (the code for the history that was recorded so far) or unknown (2,
-    /// unless the run is already invalid).
-    #[arg(long, default_value = "verdict", value_name = "WHAT", hide_possible_values = true, hide_short_help = true, help_heading = JUDGED)]
+    /// Exit code of an interrupted run: unknown (2, unless the run has already failed) or verdict (the code for the
+    /// history that was recorded so far).
+    #[arg(long, default_value = "unknown", value_name = "WHAT", hide_possible_values = true, hide_short_help = true, help_heading = JUDGED)]
     pub interrupted_is: InterruptedIs,
     /// JSON file with service level objectives that the run must meet: longest_outage_ms, outage_percent, p99_ms,
     /// recovery_ms.
@@ -237,9 +237,9 @@ pub struct RunArgs {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum InterruptedIs {
     /// The exit code of the verdict on the part that was recorded
-    #[default]
     Verdict,
-    /// 2 (unknown), unless the database broke a promise
+    /// 2 (unknown), unless the run has already failed
+    #[default]
     Unknown,
 }
 

@@ -26,7 +26,7 @@ const OWN_FLAGS: [&str; 15] = [
     "--rate 123.5",
     "--no-events",
     "--stop-on-violation",
-    "--interrupted-is unknown",
+    "--interrupted-is verdict",
     "--replication async",
     "--preload 500",
 ];

@@ -18,12 +18,15 @@ use crate::deployment::Reports;
 use records::node::NodeId;
 use records::plan::layout::Group;
 use records::run::cause::{Cause, DID_NOT_ANSWER, Kind, Obstacle, Unrecovered};
-use records::run::observation::NodeStatus;
+use records::run::observation::{NodeStatus, Observation};
 use records::run::run_end::MachineTrouble;
 use stdx::clock::nanos;
 
 /// Time limit for the recovery if a node stays down after a crash. The cluster can then recover only in part.
 const BOUND_IN_PART: Duration = Duration::from_secs(2);
+
+/// Time between two records of what a wait is for.
+const NOTE_EVERY: Duration = Duration::from_secs(2);
 
 /// Why a cluster has not recovered.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -149,6 +152,7 @@ impl FailedRecovery {
 pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
     let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
     let mut restarts = BTreeMap::new();
+    let mut noted = None;
     loop {
         let of_group = |group: Group| {
             let fresh = cluster.members().statuses_among(&group.nodes, began);
@@ -163,15 +167,20 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
             }
             Some(problem)
         };
-        let problem = match cluster
-            .groups()
-            .into_iter()
-            .filter_map(of_group)
-            .reduce(Problem::and)
-        {
-            None => return Ok(began.elapsed()),
-            Some(problem) => problem,
+        let problems = cluster.groups().into_iter().filter_map(of_group);
+        let problem = problems.reduce(Problem::and);
+
+        if noted.unwrap_or(began).elapsed() > NOTE_EVERY || noted.is_some() && problem.is_none() {
+            noted = Some(Instant::now());
+            cluster.observe(&Observation::Awaited {
+                time_ns: cluster.now_ns(),
+                problem: problem.as_ref().map(|problem| problem.words.clone()),
+            });
+        }
+        let Some(problem) = problem else {
+            return Ok(began.elapsed());
         };
+
         let is_whole = !cluster
             .nodes()
             .iter()

@@ -75,6 +75,7 @@ fn required(plan: &Plan, cast: &[String]) -> Vec<Subject> {
 pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     let run = input.run;
     let mut answers = vec![records(input)];
+    answers.extend(run_end::recovery_awaited(run));
 
     if let Some(ending) = &run.ending {
         answers.extend(ending.obligations.iter().cloned());
@@ -179,14 +180,11 @@ pub(super) fn decide(
     let has_evidence = obligations
         .iter()
         .all(|obligation| obligation.unmet().is_none());
-    let (valid, mut verdict) = match worst_verdict(failures) {
+    let (valid, verdict) = match worst_verdict(failures) {
         Some(verdict) => (Valid::No, verdict),
         None if has_evidence => (Valid::Yes, RunVerdict::Valid),
         None => (Valid::Unknown, RunVerdict::Unknown),
     };
-    if run_end::interrupted(run).is_some() && verdict != RunVerdict::Invalid {
-        verdict = RunVerdict::Unknown;
-    }
 
     Decision {
         valid,
@@ -265,7 +263,7 @@ fn of_check(run: &StoredRun, name: &str, valid: Valid, summary: &str) -> Option<
         .and_then(|ending| ending.checks.get(name));
     let needs_nodes = own_result.is_some_and(|result| result.needs_nodes);
 
-    let shortfall = if is_own && run.ending.as_ref().is_some_and(is_skipped) {
+    let shortfall = if row == catalogue::INTERRUPTED.name || is_own && run.ending.as_ref().is_some_and(is_skipped) {
         Shortfall::Interrupted
     } else if needs_nodes || !is_own && catalogue::is_unknown_by_chance(row) {
         Shortfall::Chance

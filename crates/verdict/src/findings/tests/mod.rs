@@ -345,6 +345,33 @@ fn a_run_that_lacked_time_comes_first_in_the_next_night_only() {
 }
 
 #[test]
+fn a_run_that_waited_for_a_recovery_is_named_and_comes_before_all_others() {
+    let mut database = Database::broken(0.0, 8);
+    let sighting = database.sighting();
+    let cut_short = |seed: u64| {
+        let mut reproducer = sighting.reproducer.clone().unwrap();
+        reproducer.plan.stimulus.seed = seed;
+        reproducer.was_waiting = seed == 1;
+        Record {
+            seed,
+            lacked_time: true,
+            awaited: (seed == 1).then(|| "n3 has not caught up".into()),
+            reproducer: Some(reproducer),
+            ..unknown(Shortfall::Chance)
+        }
+    };
+    let night = Night::default().with((1..9).map(cut_short).chain([sighting.clone()]));
+    assert_eq!(
+        Summary::of(&night, &Known::default()).unfinished_recovery().unwrap(),
+        "the time ended while seed 1 waited for a recovery: n3 has not caught up"
+    );
+
+    let second = database.next_night(&night, ALL);
+    assert_eq!(second.records[0].purpose, Purpose::Retry(1));
+    assert!(matches!(second.records[1].purpose, Purpose::Repeat(_)));
+}
+
+#[test]
 fn a_last_command_that_only_ever_lacked_time_keeps_the_night_unknown() {
     let scanned = Record {
         commands_run: vec!["finally_scan".into()],
