@@ -57,6 +57,13 @@ pub enum NotTested {
     },
     /// The database promises that a healthy core serves, and the run had no client.
     Service,
+    /// A promise of the database turns a check off.
+    Unpromised {
+        /// What that check is about, such as `the order of messages`.
+        what: String,
+        /// The promise, as a clause.
+        reason: String,
+    },
     /// The database promises an invariant, and no status could have broken it.
     Invariant {
         /// Its name.
@@ -233,6 +240,7 @@ impl NotTested {
                 "serves_through".into(),
                 "a run without a client does not show who was served",
             ),
+            NotTested::Unpromised { what, reason } => ("", what.clone(), reason),
             NotTested::Invariant { name } => {
                 ("the invariant ", name.to_string(), name.why_untested())
             }

@@ -361,6 +361,8 @@ fn run_all(
     let mut coverage = obligations::Coverage::of(run).with_conditions(run);
     coverage.not_tested.extend(backup::not_tested(&input));
     coverage.not_tested.extend(status::not_tested(&input));
+    coverage.not_tested.extend(promises::not_tested(run));
+    coverage.not_tested.extend(liveness::not_tested(run));
     Ok(Checked {
         answers: [obligations::answers(&input), coverage.obligations].concat(),
         not_tested: coverage.not_tested,

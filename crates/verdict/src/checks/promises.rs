@@ -6,6 +6,7 @@
 use workloads::allowances::{Allowances, Allowed, When};
 
 use crate::checks::{Input, Output, StoredRun, failovers};
+use records::result::not_tested::NotTested;
 use stdx::clock::nanos;
 
 /// Returns the anomalies that this run may have.
@@ -25,6 +26,26 @@ pub(super) fn allowances(run: &StoredRun) -> Allowances {
         failovers: failovers::of_run(run, began_ns, margin_ns),
         ..promises.allowances()
     }
+}
+
+/// Lists the checks that a promise turns off for the whole run.
+pub(super) fn not_tested(run: &StoredRun) -> Vec<NotTested> {
+    let promises = run.plan.promised();
+    let all = [
+        (promises.stale_reads, "stale_reads", "the freshness of reads"),
+        (promises.spurious_mismatches, "spurious_mismatches", "refusals of true conditions"),
+        (promises.duplicates, "duplicates", "repeated deliveries"),
+        (promises.double_acks, "double_acks", "double acknowledgements"),
+        (promises.reordering, "reordering", "the order of messages"),
+    ];
+
+    all.into_iter()
+        .filter(|(when, ..)| *when == When::Always && run.plan.has_clients())
+        .map(|(_, promise, what)| NotTested::Unpromised {
+            what: what.into(),
+            reason: format!("{promise} = \"always\" turns that check off"),
+        })
+        .collect()
 }
 
 /// Returns the times at which the first and the last operation began.

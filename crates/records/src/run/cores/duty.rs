@@ -53,6 +53,11 @@ impl Duty {
         }
     }
 
+    /// Returns true if any majority of each group owes service.
+    pub fn needs_only_majorities(&self) -> bool {
+        self.groups.iter().all(|(_, needs)| *needs == Quorum::Majority)
+    }
+
     /// Returns true if these nodes are a majority of each group in a period.
     pub fn has_quorum(&self, period: &Period, nodes: &[String]) -> bool {
         let mut groups = self.groups.iter();

@@ -26,8 +26,10 @@ use crate::metrics::operations::Samples;
 use crate::metrics::pauses::Pauses;
 use console::counts::counted;
 use records::faults::half_working;
+use records::plan::replication::Replication;
 use records::result::excuse::Excuse;
 use records::result::liveness::{Breach, Rule};
+use records::result::not_tested::NotTested;
 use records::run::cores::{Duty, Period, Span, Terms, Timeline, Voters};
 use records::run::observation::{self, ActionRun, NodeStatus, Observation};
 use stdx::median::median;
@@ -128,18 +130,44 @@ pub(super) fn outages(run: &StoredRun) -> Option<Output> {
         Some(judged) => judged,
         None if served_through.is_empty() && run.plan.limits().outage.is_none() => return None,
         None => {
-            let mut summary =
-                format!("a healthy quorum was never unavailable for too long; {allowed}");
             let kinds = Vec::from_iter(served_through.keys().map(ToString::to_string));
-            if !kinds.is_empty() {
-                summary += &format!("; the cluster stayed available under {}", kinds.join(", "));
+            let mut clauses = Vec::new();
+            // A quorum that owed nothing may have stood still.
+            if not_tested(run).is_none() {
+                clauses.push(format!("a healthy quorum was never unavailable for too long; {allowed}"));
             }
+            if !kinds.is_empty() {
+                clauses.push(format!("the cluster stayed available under {}", kinds.join(", ")));
+            }
+            let summary = (!clauses.is_empty()).then(|| clauses.join("; "))?;
             Output::passed(summary)
         }
     };
 
     output.facts.liveness.served_through = served_through;
     Some(output)
+}
+
+/// Says that `outages` is not tested, if the run had a connected majority that owed no service.
+pub(super) fn not_tested(run: &StoredRun) -> Option<NotTested> {
+    let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
+    let duty = Duty::of(&run.plan, recovery, records::faults::cuts_ns(&run.injections));
+    if duty.needs_only_majorities() || !run.plan.has_clients() {
+        return None;
+    }
+
+    let periods = periods(run);
+    periods.iter().enumerate().find(|(at, period)| {
+        !period.connected.is_empty() && duty.owed_from(&periods[..=*at], &period.connected).is_none()
+    })?;
+    let reason = match run.plan.target.replication {
+        Replication::Majority => "serves_with in [promises] demands no service then",
+        _ => "this replication mode promises no service then",
+    };
+    Some(NotTested::Unpromised {
+        what: "outages while a node was missing".into(),
+        reason: reason.into(),
+    })
 }
 
 /// Returns the number of clients that the check needs, if the run had fewer. A node may then have none of its own.

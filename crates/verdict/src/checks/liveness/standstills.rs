@@ -21,7 +21,6 @@ use checker::Operation;
 use super::{Evidence, Found, although, doubts, from_to, seconds};
 use crate::metrics::operations::{KEEP_ALIVE, Sample, only_reads};
 use records::faults::half_working::{self, HalfWorking};
-use records::plan::promises::Quorum;
 use records::result::excuse::Excuse;
 use records::result::liveness::Rule;
 use records::run::cores::{Span, Terms};
@@ -152,11 +151,7 @@ pub(super) fn owed_from(evidence: &Evidence<'_>, span: &Span) -> Option<u64> {
     let periods = evidence.timeline.until_start_of(span);
     let latest_ns = duty.owed_from(periods, &span.core)?;
 
-    let needs_majority = duty
-        .groups
-        .iter()
-        .all(|(_, needs)| *needs == Quorum::Majority);
-    let recovered_ns = caught_up_ns(evidence, span).filter(|_| needs_majority);
+    let recovered_ns = caught_up_ns(evidence, span).filter(|_| duty.needs_only_majorities());
     Some(
         recovered_ns
             .map_or(latest_ns, |at_ns| at_ns.min(latest_ns))
