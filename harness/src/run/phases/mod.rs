@@ -201,8 +201,8 @@ impl Phases<'_> {
         }
 
         operator.finish().await;
-        if recovery.failure().is_some() {
-            recorded.operator_failed = cluster.actions().operator_owes().await;
+        if let Some(failed) = recovery.failure() {
+            recorded.operator_failed = cluster.actions().operator_owes(failed).await;
         }
 
         recorded.recovery = Some(recovery.clone());

@@ -221,6 +221,16 @@ impl MemberControl<'_> {
         members.is_some_and(|members| members.voters.len() < self.0.members().led().len())
     }
 
+    /// Returns true if the leader lists every node, as a voter or a learner, and none still needs its restart for that.
+    pub(super) async fn have_all_joined(self) -> bool {
+        let Some(leader) = self.leader() else {
+            return false;
+        };
+        let listed = self.listed_by(leader).await;
+        listed.is_some_and(|members| self.led().into_iter().all(|node| has(&members, node)))
+            && lock(&self.0.pending.nodes).values().all(|standing| !standing.must_restart)
+    }
+
     /// Does what one node needs. `members` is the leader's list.
     async fn tend_node(self, operator: &dyn Operator, node: NodeId, members: Option<&Members>) {
         let scope = Scope {

@@ -3,6 +3,7 @@
 mod members;
 mod perform;
 mod refusals;
+mod repairs;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -34,6 +35,7 @@ pub(crate) struct Pending {
     /// Last failure of each action whose last call has failed.
     failures: Arc<Mutex<BTreeMap<String, String>>>,
     refusals: Mutex<refusals::Refusals>,
+    repairs: Arc<Mutex<repairs::Repairs>>,
 }
 
 impl Default for Pending {
@@ -47,6 +49,7 @@ impl Default for Pending {
             latest: Mutex::default(),
             failures: Arc::default(),
             refusals: Mutex::default(),
+            repairs: Arc::default(),
         }
     }
 }

@@ -94,6 +94,7 @@ impl<'a> ActionControl<'a> {
 
         let failures = self.0.pending.failures.clone();
         let lengths = self.0.pending.lengths.clone();
+        let repairs = self.0.pending.repairs.clone();
 
         lock(&self.0.pending.latest).clone_from(&name);
 
@@ -135,6 +136,7 @@ impl<'a> ActionControl<'a> {
             if let Some(attempt) = attempt.filter(|_| done.is_ok()) {
                 attempt.succeed();
             }
+            lock(&repairs).note(&name, done.is_ok());
             match &done {
                 Ok(_) => lock(&failures).remove(&name),
                 Err(problem) => lock(&failures).insert(name, problem.clone()),
@@ -303,6 +305,7 @@ impl<'a> ActionControl<'a> {
         };
         let done = operator.call(name, undo, &scope, action.timeout).await;
         let key = format!("{name} (its undo on {})", scope.node);
+        lock(&self.0.pending.repairs).note(&key, done.is_ok());
         match &done {
             Ok(_) => drop(lock(&self.0.pending.failures).remove(&key)),
             Err(problem) if is_owed => {
@@ -355,20 +358,6 @@ impl<'a> ActionControl<'a> {
     /// Returns the last failure of an action, unless it has succeeded since.
     pub fn failure_of(self, name: &str) -> Option<String> {
         lock(&self.0.pending.failures).get(name).cloned()
-    }
-
-    /// Describes a failed action without which the cluster cannot recover: a repair, an undo, or the return of a
-    /// member. `None` if the operator has done all that it owes.
-    pub async fn operator_owes(self) -> Option<String> {
-        let actions = self.0.protocols().operator?.actions();
-        let is_out = self.0.members().lacks_voters().await;
-        let is_owed = |name: &String| match actions.get(name) {
-            Some(action) => action.when.is_some() || is_out && super::members::brings_back(name),
-            None => true,
-        };
-        let failures = lock(&self.0.pending.failures);
-        let (name, problem) = failures.iter().find(|(name, _)| is_owed(name))?;
-        Some(format!("the action {name} failed: {problem}"))
     }
 
     /// Ends `scope.node` and starts it again. A fault may still hold it down.
