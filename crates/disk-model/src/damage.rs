@@ -81,6 +81,8 @@ pub struct FileDamage<B> {
     pub length_after: u64,
     /// True if one of the writes is lost because its sync had failed.
     pub has_failed_sync: bool,
+    /// Time of the file's oldest unsynced change, if its durable part has only been continued.
+    pub continued_since_ns: Option<u64>,
     /// The facts that decide where this damage is possible.
     pub facts: LossFacts,
 }
@@ -261,6 +263,7 @@ impl<'a, B: Clone> Spread<'a, B> {
                 length_before: 0,
                 length_after: 0,
                 has_failed_sync: false,
+                continued_since_ns: None,
                 facts: LossFacts::default(),
             },
         }
@@ -279,6 +282,7 @@ impl<'a, B: Clone> Spread<'a, B> {
 
         // Backwards: restore the old content. A cut that survives has freed all that came before it.
         let mut damage = self.damage;
+        damage.continued_since_ns = unsynced.continued_since_ns();
         let mut uncut = 0..u64::MAX;
         for (change, ranges) in lost.into_iter().rev() {
             if let Effect::Resize { to, .. } = change.effect

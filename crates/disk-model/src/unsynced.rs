@@ -94,6 +94,17 @@ impl<B: Clone> Unsynced<B> {
         self.changes.back().map(|change| change.position)
     }
 
+    /// Returns the time of the oldest change, if the file has only been continued: its first bytes are durable, it was not
+    /// cut, and no sync has failed.
+    pub(crate) fn continued_since_ns(&self) -> Option<u64> {
+        let continues = |change: &Pending<B>| match &change.effect {
+            Effect::Write { bytes, .. } => bytes.start > 0,
+            Effect::Growth { from, to } | Effect::Resize { from, to } => from <= to,
+        };
+        let oldest_ns = self.changes.iter().map(|change| change.at_ns).min();
+        oldest_ns.filter(|_| self.failed.is_empty() && self.changes.iter().all(continues))
+    }
+
     /// Returns the length that the file has on the disk.
     pub fn durable_length(&self) -> u64 {
         let first = self.changes.iter().find_map(|change| match change.effect {

@@ -339,13 +339,20 @@ impl<'a> DiskControl<'a> {
 
         let draw = self.0.disks.seed ^ self.0.disks.losses.fetch_add(1, Relaxed);
         let drawn = [Loss::All, Loss::Some, Loss::Torn][(draw % 3) as usize];
-        let lost = self
+        let began_ns = self.0.now_ns();
+        let mut lost = self
             .recording_crash(node, || disk.lose_power(loss.unwrap_or(drawn), draw))
             .map_err(|error| format!("the power loss of {node}: {error}"))?;
         self.0
             .happened(node, "lost power", Some(format!("lost {lost}{spared}")));
+
+        // The ages count back from the time of the record, and must not be too short.
+        let time_ns = self.0.now_ns();
+        for age_ns in lost.appended_within_ns.values_mut() {
+            *age_ns += time_ns - began_ns;
+        }
         self.0.observe(&Observation::PowerLoss {
-            time_ns: self.0.now_ns(),
+            time_ns,
             node: node.to_string(),
             fault: owner,
             lost: lost.clone(),

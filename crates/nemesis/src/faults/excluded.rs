@@ -21,7 +21,7 @@ fn always_included(settings: &Settings, view: &View) -> Vec<&'static str> {
     let kills = fault.power == facts::Power::Lost
         || fault.leaves_damage
         || action.is_some_and(|action| action.when.is_some())
-        || is_among(&[&facts::EVICT, &facts::WIPE]);
+        || is_among(&[&facts::BIT_FLIP, &facts::EVICT, &facts::WIPE]);
 
     let mut names = Vec::new();
     names.extend(cuts.then_some(facts::PARTITION.name));

@@ -1,6 +1,6 @@
 //! Record of a power loss: which files lost what.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 use std::path::Path;
 
@@ -12,7 +12,7 @@ use super::{DiskModel, FileSystem, LossFacts};
 /// Changes that one record lists. It counts the others.
 const MOST_LISTED: usize = 50;
 /// Patterns of damaged files that one record has.
-const MOST_DAMAGED: usize = 200;
+pub const MOST_DAMAGED: usize = 200;
 /// Changes that a sentence names.
 const MOST_NAMED: usize = 3;
 
@@ -33,6 +33,10 @@ pub struct Lost {
     /// One damaged file for each [`pattern`], the worst first. A file goes by the last name that it had before the loss.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged: Vec<String>,
+    /// The patterns whose files lost only bytes that were appended to durable ones. Each has the longest time for which such bytes
+    /// had been unsynced, in nanoseconds. Older data is intact in these files.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub appended_within_ns: BTreeMap<String, u64>,
 }
 
 /// Lost change of one file or folder.

@@ -8,6 +8,6 @@ mod model;
 pub mod patterns;
 
 pub use calls::{DiskCall, LoggedCall, Outcome, StackFrame, SyncCounts, WHOLE_DISK};
-pub use lost::{Change, LOST_PAGE, Lost, LostChange};
+pub use lost::{Change, LOST_PAGE, Lost, LostChange, MOST_DAMAGED};
 pub use model::{DiskModel, FileSystem, LossFacts};
 pub use patterns::pattern;

@@ -50,7 +50,7 @@ pub(super) struct Names {
     pub(super) intact_files: Option<PathBuf>,
     /// The changes before this position belong to the node's first start.
     pub(super) first_start_ended: Position,
-    mounted: Instant,
+    pub(super) mounted: Instant,
     /// The position of the last change, and the time of the present call.
     now: Moment,
 }

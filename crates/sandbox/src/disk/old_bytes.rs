@@ -56,6 +56,11 @@ impl OldBytes {
         Ok(OldBytes(Some(parts.into())))
     }
 
+    /// Returns true if the call has replaced no data.
+    pub(super) fn is_blank(&self) -> bool {
+        self.0.is_none()
+    }
+
     /// Puts the earlier content of `bytes` into a buffer that has the file from the offset `start` on.
     pub(super) fn restore(&self, bytes: &Range<u64>, buffer: &mut [u8], start: u64) {
         let bytes = common(bytes, &(start..start + buffer.len() as u64));

@@ -9,6 +9,7 @@ use std::path::Path;
 use disk_model::{FileDamage, PAGE, common, pages_of};
 use rand::rngs::StdRng;
 use recording::DiskEvent;
+use sandbox_types::disk::pattern;
 
 use super::Loss;
 use super::lost::{Change, Lost, LostChange, text};
@@ -76,13 +77,28 @@ impl Names {
         self.recorded.push(DiskEvent::Settled(undone));
         self.release(&own.commit(|_| true));
 
-        let changes = lost.into_iter().map(|(file, (path, change), facts)| {
+        let mut changes = Vec::new();
+        let mut appended_ns = BTreeMap::new();
+        for (file, (path, change), facts) in lost {
             let last = last_names
                 .get(&file)
                 .map_or(path.clone(), |last| text(last));
-            (LostChange::new(path, change, facts, own.model()), last)
-        });
-        Ok(Lost::new(changes.collect()))
+
+            // `None` is the minimum, so any other damage to such a file counts.
+            let of_data = damage.files.get(&file).filter(|_| matches!(change, Change::Data { .. }));
+            let since_ns = of_data.and_then(appended_since_ns);
+            let oldest_ns = appended_ns.entry(pattern(last.as_ref())).or_insert(since_ns);
+            *oldest_ns = since_ns.min(*oldest_ns);
+
+            changes.push((LostChange::new(path, change, facts, own.model()), last));
+        }
+
+        let mut lost = Lost::new(changes);
+        let now_ns = self.mounted.elapsed().as_nanos() as u64;
+        for (files, since_ns) in appended_ns {
+            lost.appended_within_ns.extend(since_ns.map(|since_ns| (files, now_ns.saturating_sub(since_ns))));
+        }
+        Ok(lost)
     }
 
     /// Commits the journal up to the author's last step that cannot be undone alone, because it concerns a name, file or
@@ -182,6 +198,12 @@ fn restore(file: &File, damage: &FileDamage<OldBytes>) -> io::Result<Vec<u64>> {
         }
     }
     Ok(changed)
+}
+
+/// Returns since when a file had unsynced bytes, if the lost ones had replaced no data.
+fn appended_since_ns(damage: &FileDamage<OldBytes>) -> Option<u64> {
+    let is_appended = damage.restored.iter().all(|(_, before)| before.is_blank());
+    damage.continued_since_ns.filter(|_| is_appended)
 }
 
 /// Returns `None` if the lost writes had not changed any byte.

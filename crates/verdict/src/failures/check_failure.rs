@@ -1,7 +1,7 @@
 //! A failure as one check sees it. Other checks may see the same event.
 
-use std::ops::RangeInclusive;
 
+use crate::failures::scope::Scope;
 use crate::failures::evidence::{Contradiction, Evidence, NodeFailure, Proof};
 use crate::failures::{Class, Symptom};
 use records::result::account::CopyFlaw;
@@ -201,13 +201,16 @@ impl CheckFailure {
         last_seen_ns.or(self.time.shown_ns)
     }
 
-    /// Returns the periods in which its writes were lost.
-    pub(super) fn lost_within_ns(&self) -> Vec<RangeInclusive<u64>> {
+    /// Returns the scopes in which its writes were lost.
+    pub(super) fn scopes_of_losses(&self) -> Vec<Scope> {
         match (&self.evidence, &self.crash_state) {
-            (Evidence::History(contradiction), None) => contradiction.lost_within_ns(),
-            (Evidence::OldKey(old), None) => Vec::from_iter(old.lost_within_ns(self.time)),
+            (Evidence::History(contradiction), None) => contradiction.scopes_of_losses(),
+            (Evidence::OldKey(old), None) => {
+                let time_ns = old.lost_within_ns(self.time);
+                Vec::from_iter(time_ns.map(|time_ns| Scope::during(&time_ns, None)))
+            }
             // The old data of a copy dates from before the first fault.
-            (Evidence::OldKey(old), Some(_)) if old.was_durable => vec![0..=0],
+            (Evidence::OldKey(old), Some(_)) if old.was_durable => vec![Scope::until(0)],
 
             _ => Vec::new(),
         }

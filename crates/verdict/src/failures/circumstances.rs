@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use sandbox_types::disk::{Lost, pattern};
+use sandbox_types::disk::{Lost, MOST_DAMAGED, pattern};
 
 use crate::failures::evidence::Evidence;
 use crate::failures::scope::{Reach, Scope};
@@ -55,6 +55,7 @@ pub(super) fn of(run: Records<'_>, figures: &Figures, failures: &[CheckFailure])
         effective,
         damaged_files: damaged_files(run, &Scope::WHOLE_RUN),
         damaged_elsewhere: Vec::new(),
+        failed_sync: follows_failed_sync(run, &Scope::WHOLE_RUN),
         clues: run
             .ending
             .map(|ending| ending.clues.clone())
@@ -78,6 +79,8 @@ fn narrow(circumstances: &mut Circumstances, scope: &Scope, run: Records<'_>) {
         let mut own = lines.iter().filter(|clue| clue.name == *name).peekable();
         own.peek().is_none() || own.any(|clue| scope.has_clue(clue))
     });
+
+    circumstances.failed_sync &= follows_failed_sync(run, scope);
 
     let inside = damaged_files(run, scope);
     let all = damaged_files(run, &Scope::WHOLE_RUN);
@@ -112,23 +115,14 @@ pub(super) fn narrow_to_failure(failure: &mut Failure, own: &[&CheckFailure], ru
     }
 
     // A log can lose thousands of writes, but to few different power losses.
-    let losses_ns: Vec<u64> = run
-        .observations
-        .iter()
-        .filter_map(|observation| match observation {
-            Observation::PowerLoss { time_ns, .. } => Some(*time_ns),
-            _ => None,
-        })
-        .collect();
+    let losses = Vec::from_iter(power_losses(run, &Scope::WHOLE_RUN));
     let mut seen = BTreeSet::new();
 
-    for time_ns in own.iter().flat_map(|own| own.lost_within_ns()) {
-        let scope = Scope::during(&time_ns);
-        let within: Vec<&u64> = losses_ns
-            .iter()
-            .filter(|at_ns| scope.has_time(**at_ns))
-            .collect();
-        if seen.insert(within) {
+    for scope in own.iter().flat_map(|own| own.scopes_of_losses()) {
+        let within = losses.iter().filter(|(time_ns, _)| scope.has_time(*time_ns));
+        let damage = within.map(|(time_ns, lost)| (*time_ns, damage_of(lost, *time_ns, &scope)));
+        if seen.insert(Vec::from_iter(damage)) {
+            circumstances.failed_sync &= follows_failed_sync(run, &scope);
             circumstances
                 .damaged_since_writes
                 .insert(damaged_files(run, &scope));
@@ -219,21 +213,43 @@ fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
     faults
 }
 
-fn damaged_files(run: Records<'_>, scope: &Scope) -> Vec<String> {
-    let mut all = Lost::default();
-    for observation in run.observations {
-        if let Observation::PowerLoss {
+/// Returns the power losses within a scope, each with its time.
+fn power_losses<'a>(run: Records<'a>, scope: &Scope) -> impl Iterator<Item = (u64, &'a Lost)> {
+    run.observations.iter().filter_map(|observation| match observation {
+        Observation::PowerLoss {
             lost,
             node,
             time_ns,
             ..
-        } = observation
-            && scope.has(node, *time_ns)
-        {
-            all.add(lost.clone());
-        }
+        } if scope.has(node, *time_ns) => Some((*time_ns, lost)),
+        _ => None,
+    })
+}
+
+/// Returns the patterns of the files whose damage at one power loss can have caused the failure of a scope.
+fn damage_of(lost: &Lost, time_ns: u64, scope: &Scope) -> Vec<String> {
+    let all = lost.damaged.iter().map(|path| pattern(path.as_ref()));
+    Vec::from_iter(all.filter(|files| !scope.precedes_damage(files, lost, time_ns)))
+}
+
+fn damaged_files(run: Records<'_>, scope: &Scope) -> Vec<String> {
+    let mut all = Vec::new();
+    for (time_ns, lost) in power_losses(run, scope) {
+        let mut damaged = damage_of(lost, time_ns, scope);
+        damaged.retain(|files| !all.contains(files));
+        all.extend(damaged);
     }
-    Vec::from_iter(all.damaged.iter().map(|path| pattern(path.as_ref())))
+    all.truncate(MOST_DAMAGED);
+    all
+}
+
+fn follows_failed_sync(run: Records<'_>, scope: &Scope) -> bool {
+    power_losses(run, scope).any(|(_, lost)| has_failed_sync(lost))
+}
+
+/// Returns true if a power loss has discarded pages whose sync had failed.
+pub(super) fn has_failed_sync(lost: &Lost) -> bool {
+    lost.files.iter().any(|change| change.lost.is_after_failed_sync())
 }
 
 fn versions_of(run: Records<'_>) -> Option<Vec<String>> {

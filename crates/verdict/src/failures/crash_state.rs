@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use sandbox_types::disk::io_error::IoError;
 use sandbox_types::disk::pattern;
 
+use crate::failures::circumstances::has_failed_sync;
 use crate::failures::evidence::Evidence;
 use crate::failures::{CheckFailure, Class, Failure, Interval, Symptom};
 use records::result::account::CopyFlaw;
@@ -74,6 +75,15 @@ pub(super) fn add_crashes(failure: &mut Failure, own: &[&CheckFailure]) {
         damaged_files: circumstances.damaged_files.clone(),
     };
 
+    let in_run = circumstances.failed_sync;
+    circumstances.failed_sync = own.iter().all(|occurrence| match &occurrence.crash_state {
+        Some(state) => {
+            let mut lost = state.crashes().flat_map(|crash| crash.lost.values());
+            lost.any(has_failed_sync) || in_run && !is_loss
+        }
+        None => in_run,
+    });
+
     for occurrence in own {
         let Some(state) = &occurrence.crash_state else {
             circumstances.occasions.insert(of_run.clone());
@@ -95,7 +105,7 @@ pub(super) fn add_crashes(failure: &mut Failure, own: &[&CheckFailure]) {
         circumstances.occasions.insert(occasion);
 
         // The old data was durable, so no file that the crash has damaged explains its loss.
-        if !occurrence.lost_within_ns().is_empty() {
+        if !occurrence.scopes_of_losses().is_empty() {
             circumstances.damaged_since_writes.insert(Vec::new());
         }
 

@@ -47,6 +47,8 @@ pub struct Entry {
     clues: BTreeSet<String>,
     /// Patterns of files. A power loss must have taken something from one of them, or from no file if there are none.
     files: Option<BTreeSet<String>>,
+    /// True if that power loss must have discarded pages whose sync had failed.
+    failed_sync: bool,
 
     // What a check said.
     check: Option<String>,
@@ -117,6 +119,7 @@ impl Entry {
             && self.matches_faults(&failure.circumstances, faults)
             && self.clues.is_subset(&failure.circumstances.clues)
             && self.matches_files(damaged)
+            && (!self.failed_sync || failure.circumstances.failed_sync)
             && self.matches_check(failure.symptom.class, detection)
             && self.line.as_ref().is_none_or(has_line)
             && self.exit.as_ref().is_none_or(has_exit)

@@ -7,6 +7,7 @@ use smol_str::SmolStr;
 
 use crate::failures::Interval;
 use crate::failures::anomalies::Loss;
+use crate::failures::scope::Scope;
 use records::result::account::Operation;
 use records::result::failure::{self, Circumstances, Detection};
 use records::result::liveness::Rule;
@@ -137,13 +138,18 @@ impl Contradiction {
         forbidden.map(|write| write.time_ns).max()
     }
 
-    pub(super) fn lost_within_ns(&self) -> Vec<RangeInclusive<u64>> {
-        // Of all missing writes, the fewest faults can have discarded the last write.
-        let of_last_write = self
-            .last_forbidden_loss_ns()
-            .map(|time_ns| time_ns.saturating_sub(ARRIVES_WITHIN_NS)..=u64::MAX);
+    pub(super) fn scopes_of_losses(&self) -> Vec<Scope> {
+        // Of all missing writes, the fewest faults can have discarded the last write, and the fewest bytes belong to the first.
+        let forbidden = self.lost_writes.iter().filter(|write| write.beyond.is_some());
+        let first_ns = forbidden.map(|write| write.time_ns).min();
+        let ends_ns = first_ns.into_iter().chain(self.last_forbidden_loss_ns());
+        let of_missing = ends_ns.map(|time_ns| {
+            Scope::during(&(time_ns.saturating_sub(ARRIVES_WITHIN_NS)..=u64::MAX), Some(time_ns))
+        });
 
-        Vec::from_iter(of_last_write.into_iter().chain(self.loss_ns.clone()))
+        let seen_ns = self.proof.missed.as_ref().and_then(|missed| missed.end_ns);
+        let of_own = self.loss_ns.iter().map(|time_ns| Scope::during(time_ns, seen_ns));
+        of_missing.chain(of_own).collect()
     }
 }
 

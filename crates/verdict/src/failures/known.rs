@@ -94,7 +94,7 @@ impl Known {
             None
         } else if !self.explains_each_write(failure) {
             Some(
-                "An entry names this loss, but no power loss damaged its files between one of the writes and its loss.",
+                "An entry names this loss, but for one of the writes, no power loss discarded bytes of its files that could belong to that write.",
             )
         } else if !self.explains_each_occasion(failure) {
             Some(

@@ -8,6 +8,7 @@ use checker::terminal;
 use crate::failures::{Class, Detection, Entry, Failure, KeyPattern, Needs};
 use records::plan::culprits;
 use records::run::cause::{DID_NOT_ANSWER, Unrecovered};
+use records::run::observation::Harm;
 
 /// An entry that makes a failure known.
 pub struct Offer<'a> {
@@ -61,6 +62,9 @@ impl fmt::Display for Offer<'_> {
         let mut files = BTreeSet::from_iter(needs.files.iter().map(|file| culprits::glob(file)));
         files.remove("*");
 
+        // Any other I/O error would meet the need too.
+        let needs_failed_sync = circumstances.failed_sync && needs.faults == BTreeSet::from([Harm::DiskError.to_string()]) && !files.is_empty();
+
         let errors = words_of_errors(failure);
         let line = self.replaces.and_then(Entry::line).or(errors.as_deref());
         let is_broad = says_little && files.is_empty() && clues.is_none() && line.is_none();
@@ -96,6 +100,7 @@ impl fmt::Display for Offer<'_> {
             ("needs", list(faults)),
             ("unless", list(&self.unless)),
             ("files", list(&files)),
+            ("failed_sync", needs_failed_sync.then(|| "true".into())),
             ("clues", clues),
             ("line", line.or(words_of_silence(failure)).map(quoted)),
             (

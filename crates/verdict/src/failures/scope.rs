@@ -20,11 +20,16 @@
 //! for each write that a violation explains, and with a margin of 1 s for the last lost one. `damaged_since_writes`
 //! lists these files where they differ from `damaged_files`. Several entries may share the writes of a run.
 //!
+//! Nor does a power loss explain a write that was acknowledged before any of the discarded bytes were appended to their file.
+//! Other damage, such as an undone overwrite or rename, can destroy older data.
+//!
 //! Ordeal makes old data durable before the first fault. So no entry with `files` excuses the loss of an old key that
 //! nobody has changed.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
+
+use sandbox_types::disk::Lost;
 
 use crate::failures::{CheckFailure, Class, Records, Symptom};
 use records::run::cause::{Kind, LogLine};
@@ -49,6 +54,8 @@ pub(super) struct Scope {
     until_ns: u64,
     /// A node that hangs may say why only later.
     clues_until_ns: u64,
+    /// Bytes that were appended to a file after this moment do not belong to the lost write.
+    acknowledged_ns: u64,
 }
 
 /// How a harm has reached the nodes of a scope.
@@ -72,12 +79,14 @@ impl Scope {
             from_ns: 0,
             until_ns,
             clues_until_ns: until_ns,
+            acknowledged_ns: u64::MAX,
         }
     }
 
     /// Returns the time from a write to its loss.
-    pub(super) fn during(time_ns: &RangeInclusive<u64>) -> Scope {
+    pub(super) fn during(time_ns: &RangeInclusive<u64>, acknowledged_ns: Option<u64>) -> Scope {
         Scope {
+            acknowledged_ns: acknowledged_ns.unwrap_or(u64::MAX),
             from_ns: *time_ns.start(),
             ..Scope::until(time_ns.end().saturating_add(STAMPED_WITHIN_NS))
         }
@@ -119,9 +128,8 @@ impl Scope {
 
         (!nodes.is_empty()).then_some(Scope {
             nodes: Some(nodes),
-            from_ns: 0,
-            until_ns,
             clues_until_ns: u64::MAX,
+            ..Scope::until(until_ns)
         })
     }
 
@@ -141,6 +149,12 @@ impl Scope {
 
     pub(super) fn has_time(&self, time_ns: u64) -> bool {
         (self.from_ns..=self.until_ns).contains(&time_ns)
+    }
+
+    /// Returns true if a power loss at this time took only bytes from such files that came after the lost write.
+    pub(super) fn precedes_damage(&self, files: &str, lost: &Lost, time_ns: u64) -> bool {
+        let age_ns = lost.appended_within_ns.get(files);
+        age_ns.is_some_and(|age_ns| time_ns.saturating_sub(*age_ns) > self.acknowledged_ns)
     }
 
     pub(super) fn has_clue(&self, clue: &Clue) -> bool {

@@ -165,6 +165,10 @@ impl<'a> Ci<'a> {
             systems.any(|system| CrashCommand::of_system(system).is_some()),
         );
 
+        if let Some(unfinished) = summary.unfinished_recovery() {
+            complain_in_paragraph(&unfinished);
+        }
+
         if let Some(path) = &args.junit {
             write_whole(path, junit(&job).as_bytes())
                 .map_err(|error| cannot_write(path, &error))?;

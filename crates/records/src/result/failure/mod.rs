@@ -80,6 +80,9 @@ pub struct Circumstances {
     /// For single lost writes, the files that were damaged between the write and its loss, if these differ from `damaged_files`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub damaged_since_writes: BTreeSet<Vec<String>>,
+    /// True if a power loss discarded pages whose sync had failed. For lost writes, that came after each of the writes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub failed_sync: bool,
     /// The crash state on which a copy has shown the failure.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub crash_state: Option<Box<CrashState>>,
