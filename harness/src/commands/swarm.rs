@@ -206,7 +206,9 @@ fn conclude(
         } else {
             Tolerance::Half
         },
-        why_incomplete: (broken == Some(Break::Interrupted) && options.plan.contract.interrupted_is_unknown).then_some("it was interrupted"),
+        why_incomplete: (broken == Some(Break::Interrupted)
+            && options.plan.contract.interrupted_is_unknown)
+            .then_some("it was interrupted"),
         has_page,
     };
     let verdict = ci.publish(&summary, &ending)?;

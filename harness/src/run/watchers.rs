@@ -118,7 +118,8 @@ async fn watch_own_disks(cluster: Arc<Cluster>) {
         let before = waited;
         waited = host_info::waited_for_disks().unwrap_or(before);
         if nanos(waited.saturating_sub(before).div_f64(BUSY_SHARE)) > duration_ns
- && waits_for_disk(&cluster) {
+            && waits_for_disk(&cluster)
+        {
             let duration = Duration::from_nanos(duration_ns);
             cluster.cores().note_starved(duration);
             cluster.observe(&Observation::BusyDisk {
@@ -138,7 +139,9 @@ fn waits_for_disk(cluster: &Cluster) -> bool {
 
 fn threads_of_nodes(cluster: &Cluster) -> Vec<Vec<Thread>> {
     let nodes = cluster.nodes().into_iter();
-    nodes.map(|node| cluster.processes().threads(node)).collect()
+    nodes
+        .map(|node| cluster.processes().threads(node))
+        .collect()
 }
 
 /// Records when the harness or a node was not scheduled, or the harness had no file descriptor left.
@@ -146,7 +149,12 @@ fn watch_stalls(cluster: &Arc<Cluster>) -> Result<scheduling_gaps::Watch, Error>
     // Use a weak reference, so that the thread does not keep the cluster alive after the run.
     let cluster = Arc::downgrade(cluster);
     let watched = cluster.clone();
-    let threads = move || watched.upgrade().as_deref().map_or(Vec::new(), threads_of_nodes);
+    let threads = move || {
+        watched
+            .upgrade()
+            .as_deref()
+            .map_or(Vec::new(), threads_of_nodes)
+    };
     let tell = move |trouble: Trouble| {
         let Some(cluster) = cluster.upgrade() else {
             return;

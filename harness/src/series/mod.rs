@@ -303,11 +303,7 @@ impl<S: Source> Series for Loop<'_, S> {
 
     fn ended(&mut self, number: u64, mut outcome: Outcome) -> Result<(), Error> {
         self.share_time();
-        let Some(Running {
-            job,
-            share,
-        }) = self.running.remove(&number)
-        else {
+        let Some(Running { job, share }) = self.running.remove(&number) else {
             return Ok(());
         };
 

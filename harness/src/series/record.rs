@@ -136,7 +136,9 @@ fn cut_short(record: &mut Record, limit: &str, has_hung: bool) {
 
         record.sentence = format!("cut short: {limit}");
         let awaited = record.awaited.iter();
-        record.sentence.extend(awaited.map(|problem| format!("; the cluster had not recovered yet: {problem}")));
+        record.sentence.extend(
+            awaited.map(|problem| format!("; the cluster had not recovered yet: {problem}")),
+        );
         record.sentence.extend(gap.map(|gap| format!("; {gap}")));
     }
 }

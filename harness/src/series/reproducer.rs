@@ -84,7 +84,7 @@ pub fn reproducer(directory: &Path, plan: &Plan) -> Result<Reproducer, Error> {
         failures.any(|failure| failure.circumstances.crash_state.is_some());
 
     Ok(Reproducer {
-was_waiting: false,
+        was_waiting: false,
         plan: exact,
         by_roles: by_roles(directory, plan, &injections),
         failed_by: verdict

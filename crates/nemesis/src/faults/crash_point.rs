@@ -115,7 +115,11 @@ impl Injector for CrashPoint {
             let phase = weighted(&[(Phase::Running, 3), (Phase::Recovery, 1)], rng);
             let errors = 2 * u32::from(!view.promises.are_void_under(facts::DISK_ERROR.name));
             let means = weighted(
-                &[(Means::Before, 4), (Means::After, 4), (Means::Error, errors)],
+                &[
+                    (Means::Before, 4),
+                    (Means::After, 4),
+                    (Means::Error, errors),
+                ],
                 rng,
             );
             point.phase = settings.word("phase").unwrap_or(phase);

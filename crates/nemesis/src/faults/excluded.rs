@@ -14,9 +14,15 @@ fn always_included(settings: &Settings, view: &View) -> Vec<&'static str> {
     let action = view.actions.get(settings.name());
 
     // The user has named each step of a given sequence.
-    let generates_steps = is_among(&[&facts::SEQUENCE]) && Sequence::of_spec(&settings.spec).is_none();
+    let generates_steps =
+        is_among(&[&facts::SEQUENCE]) && Sequence::of_spec(&settings.spec).is_none();
     let cuts = generates_steps
-        || is_among(&[&facts::EVICT, &facts::HANDOVER, &facts::HEALTHY_CORE, &facts::LINK_SCENARIO]);
+        || is_among(&[
+            &facts::EVICT,
+            &facts::HANDOVER,
+            &facts::HEALTHY_CORE,
+            &facts::LINK_SCENARIO,
+        ]);
     // A repair is provoked by a kill, and files are damaged while their node is down.
     let kills = fault.power == facts::Power::Lost
         || fault.leaves_damage
@@ -44,7 +50,10 @@ pub(super) fn admit(settings: &Settings, view: &View) -> Result<(), String> {
 
 /// Refuses something that includes these faults and actions, if one of them is excluded.
 pub(super) fn admit_all(included: &[&str], view: &View) -> Result<(), String> {
-    match included.iter().find(|name| view.promises.are_void_under(name)) {
+    match included
+        .iter()
+        .find(|name| view.promises.are_void_under(name))
+    {
         Some(name) => Err(format!(
             "it always includes {name}, which void_under in [promises] excludes: choose another fault, or add --strict"
         )),

@@ -86,7 +86,9 @@ impl Injector for Handover {
         first.truncate(view.nodes.len() / 2 + 1);
         let shared = match settings.word("shared") {
             Some(chosen) => chosen,
-            None if rng.random_bool(KEPT) || view.promises.are_void_under(facts::KILL.name) => Shared::Keep,
+            None if rng.random_bool(KEPT) || view.promises.are_void_under(facts::KILL.name) => {
+                Shared::Keep
+            }
             None => Shared::Kill,
         };
         let what = match shared {
@@ -115,7 +117,10 @@ impl Injector for Handover {
                 means: process_faults::means(view),
                 step_ms: settings.millis("step", rng),
                 hang_ms: if view.promises.are_void_under(facts::DISK_STALL.name) {
- Millis::of(Duration::ZERO) } else { settings.millis("hang", rng) },
+                    Millis::of(Duration::ZERO)
+                } else {
+                    settings.millis("hang", rng)
+                },
                 links: Links::touching(&view.nodes, &view.hosts(), Direction::Both),
             },
         }
@@ -223,7 +228,10 @@ impl Handover {
         self.links
             .cut_off_from_others(cluster, fault, &fault.targets);
         tokio::time::sleep(TRACES).await;
-        for node in shared.iter().filter(|_| hangs && !self.hang_ms.time().is_zero()) {
+        for node in shared
+            .iter()
+            .filter(|_| hangs && !self.hang_ms.time().is_zero())
+        {
             cluster.disks().hang(fault.id, *node, true);
         }
         tokio::time::sleep(TRACES).await;

@@ -188,7 +188,8 @@ impl<W: Way> Injector for Ending<W> {
         let up_ms = settings.millis("up", rng);
         let chosen_hang = settings.time("hang", rng);
         let may_stall = !view.promises.are_void_under(facts::DISK_STALL.name);
-        let hang = chosen_hang.unwrap_or_else(|| sometimes(0.5, 5..150, rng) * u32::from(may_stall));
+        let hang =
+            chosen_hang.unwrap_or_else(|| sometimes(0.5, 5..150, rng) * u32::from(may_stall));
         let catch_up = rng.random_bool(0.5).then(|| rng.random_range(0..4));
         // In a loop the nodes must restart before the heal.
         let restart = restart.or(again.then_some(Duration::from_millis(100)));

@@ -457,7 +457,10 @@ impl<'a> Stage<'a> {
             return usize::MAX;
         };
         let processes = self.cluster.processes();
-        let down = self.group.iter().filter(|node| !processes.is_running(**node));
+        let down = self
+            .group
+            .iter()
+            .filter(|node| !processes.is_running(**node));
         most.saturating_sub(down.count())
     }
 

@@ -68,7 +68,11 @@ impl<'a> Header<'a> {
         }
 
         if let Some(unfinished) = summary.unfinished_recovery() {
-            return header("unknown", "nothing new", excerpt(&unfinished, LONGEST_REASON));
+            return header(
+                "unknown",
+                "nothing new",
+                excerpt(&unfinished, LONGEST_REASON),
+            );
         }
 
         if let Some(reason) = why_too_early(summary, page.idle) {

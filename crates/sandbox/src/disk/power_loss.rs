@@ -85,9 +85,14 @@ impl Names {
                 .map_or(path.clone(), |last| text(last));
 
             // `None` is the minimum, so any other damage to such a file counts.
-            let of_data = damage.files.get(&file).filter(|_| matches!(change, Change::Data { .. }));
+            let of_data = damage
+                .files
+                .get(&file)
+                .filter(|_| matches!(change, Change::Data { .. }));
             let since_ns = of_data.and_then(appended_since_ns);
-            let oldest_ns = appended_ns.entry(pattern(last.as_ref())).or_insert(since_ns);
+            let oldest_ns = appended_ns
+                .entry(pattern(last.as_ref()))
+                .or_insert(since_ns);
             *oldest_ns = since_ns.min(*oldest_ns);
 
             changes.push((LostChange::new(path, change, facts, own.model()), last));
@@ -96,7 +101,8 @@ impl Names {
         let mut lost = Lost::new(changes);
         let now_ns = self.mounted.elapsed().as_nanos() as u64;
         for (files, since_ns) in appended_ns {
-            lost.appended_within_ns.extend(since_ns.map(|since_ns| (files, now_ns.saturating_sub(since_ns))));
+            lost.appended_within_ns
+                .extend(since_ns.map(|since_ns| (files, now_ns.saturating_sub(since_ns))));
         }
         Ok(lost)
     }

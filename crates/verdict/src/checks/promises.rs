@@ -32,10 +32,22 @@ pub(super) fn allowances(run: &StoredRun) -> Allowances {
 pub(super) fn not_tested(run: &StoredRun) -> Vec<NotTested> {
     let promises = run.plan.promised();
     let all = [
-        (promises.stale_reads, "stale_reads", "the freshness of reads"),
-        (promises.spurious_mismatches, "spurious_mismatches", "refusals of true conditions"),
+        (
+            promises.stale_reads,
+            "stale_reads",
+            "the freshness of reads",
+        ),
+        (
+            promises.spurious_mismatches,
+            "spurious_mismatches",
+            "refusals of true conditions",
+        ),
         (promises.duplicates, "duplicates", "repeated deliveries"),
-        (promises.double_acks, "double_acks", "double acknowledgements"),
+        (
+            promises.double_acks,
+            "double_acks",
+            "double acknowledgements",
+        ),
         (promises.reordering, "reordering", "the order of messages"),
     ];
 

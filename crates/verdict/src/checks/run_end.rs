@@ -82,11 +82,16 @@ pub(super) fn recovery_observed(
 
 /// Says what the harness was waiting for, if the run ended before the recovery had its time.
 pub(super) fn recovery_awaited(run: &StoredRun) -> Option<Obligation> {
-    if run.ending.as_ref().is_some_and(|ending| !ending.recovery_cut_short) {
+    if run
+        .ending
+        .as_ref()
+        .is_some_and(|ending| !ending.recovery_cut_short)
+    {
         return None;
     }
     let problem = observation::awaited(&run.observations)?;
-    let reason = format!("the run was interrupted before the time limit of the recovery, when {problem}");
+    let reason =
+        format!("the run was interrupted before the time limit of the recovery, when {problem}");
     Some(Subject::Recovery.unmet(Shortfall::Interrupted, reason))
 }
 

@@ -1,8 +1,7 @@
 //! A failure as one check sees it. Other checks may see the same event.
 
-
-use crate::failures::scope::Scope;
 use crate::failures::evidence::{Contradiction, Evidence, NodeFailure, Proof};
+use crate::failures::scope::Scope;
 use crate::failures::{Class, Symptom};
 use records::result::account::CopyFlaw;
 use records::result::excuse::{Excuse, Excused};

@@ -119,7 +119,9 @@ pub(super) fn narrow_to_failure(failure: &mut Failure, own: &[&CheckFailure], ru
     let mut seen = BTreeSet::new();
 
     for scope in own.iter().flat_map(|own| own.scopes_of_losses()) {
-        let within = losses.iter().filter(|(time_ns, _)| scope.has_time(*time_ns));
+        let within = losses
+            .iter()
+            .filter(|(time_ns, _)| scope.has_time(*time_ns));
         let damage = within.map(|(time_ns, lost)| (*time_ns, damage_of(lost, *time_ns, &scope)));
         if seen.insert(Vec::from_iter(damage)) {
             circumstances.failed_sync &= follows_failed_sync(run, &scope);
@@ -215,15 +217,17 @@ fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
 
 /// Returns the power losses within a scope, each with its time.
 fn power_losses<'a>(run: Records<'a>, scope: &Scope) -> impl Iterator<Item = (u64, &'a Lost)> {
-    run.observations.iter().filter_map(|observation| match observation {
-        Observation::PowerLoss {
-            lost,
-            node,
-            time_ns,
-            ..
-        } if scope.has(node, *time_ns) => Some((*time_ns, lost)),
-        _ => None,
-    })
+    run.observations
+        .iter()
+        .filter_map(|observation| match observation {
+            Observation::PowerLoss {
+                lost,
+                node,
+                time_ns,
+                ..
+            } if scope.has(node, *time_ns) => Some((*time_ns, lost)),
+            _ => None,
+        })
 }
 
 /// Returns the patterns of the files whose damage at one power loss can have caused the failure of a scope.
@@ -249,7 +253,9 @@ fn follows_failed_sync(run: Records<'_>, scope: &Scope) -> bool {
 
 /// Returns true if a power loss has discarded pages whose sync had failed.
 pub(super) fn has_failed_sync(lost: &Lost) -> bool {
-    lost.files.iter().any(|change| change.lost.is_after_failed_sync())
+    lost.files
+        .iter()
+        .any(|change| change.lost.is_after_failed_sync())
 }
 
 fn versions_of(run: Records<'_>) -> Option<Vec<String>> {

@@ -140,15 +140,24 @@ impl Contradiction {
 
     pub(super) fn scopes_of_losses(&self) -> Vec<Scope> {
         // Of all missing writes, the fewest faults can have discarded the last write, and the fewest bytes belong to the first.
-        let forbidden = self.lost_writes.iter().filter(|write| write.beyond.is_some());
+        let forbidden = self
+            .lost_writes
+            .iter()
+            .filter(|write| write.beyond.is_some());
         let first_ns = forbidden.map(|write| write.time_ns).min();
         let ends_ns = first_ns.into_iter().chain(self.last_forbidden_loss_ns());
         let of_missing = ends_ns.map(|time_ns| {
-            Scope::during(&(time_ns.saturating_sub(ARRIVES_WITHIN_NS)..=u64::MAX), Some(time_ns))
+            Scope::during(
+                &(time_ns.saturating_sub(ARRIVES_WITHIN_NS)..=u64::MAX),
+                Some(time_ns),
+            )
         });
 
         let seen_ns = self.proof.missed.as_ref().and_then(|missed| missed.end_ns);
-        let of_own = self.loss_ns.iter().map(|time_ns| Scope::during(time_ns, seen_ns));
+        let of_own = self
+            .loss_ns
+            .iter()
+            .map(|time_ns| Scope::during(time_ns, seen_ns));
         of_missing.chain(of_own).collect()
     }
 }

@@ -63,7 +63,9 @@ impl fmt::Display for Offer<'_> {
         files.remove("*");
 
         // Any other I/O error would meet the need too.
-        let needs_failed_sync = circumstances.failed_sync && needs.faults == BTreeSet::from([Harm::DiskError.to_string()]) && !files.is_empty();
+        let needs_failed_sync = circumstances.failed_sync
+            && needs.faults == BTreeSet::from([Harm::DiskError.to_string()])
+            && !files.is_empty();
 
         let errors = words_of_errors(failure);
         let line = self.replaces.and_then(Entry::line).or(errors.as_deref());

@@ -317,3 +317,19 @@ fn silent_ns(node: &str, run: Records<'_>) -> Option<u64> {
     let heals_ns = active.map(|injection| injection.healed_ns.map_or(u64::MAX, |[_, to_ns]| to_ns));
     heals_ns.chain([due_ns]).max()
 }
+
+#[test]
+fn bytes_that_were_appended_after_an_acknowledgement_do_not_belong_to_its_write() {
+    let lost = Lost {
+        appended_within_ns: [("log".into(), 10)].into(),
+        ..Lost::default()
+    };
+    let precedes = |files, acknowledged_ns| {
+        Scope::during(&(0..=200), acknowledged_ns).precedes_damage(files, &lost, 100)
+    };
+
+    assert!(precedes("log", Some(89)));
+    assert!(!precedes("log", Some(90)));
+    assert!(!precedes("log", None));
+    assert!(!precedes("table", Some(89)));
+}

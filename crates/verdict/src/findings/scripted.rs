@@ -205,7 +205,7 @@ pub fn loss(stimulus: &Stimulus) -> Record {
         .retain(|file| !stimulus.milder.spared.has(file));
 
     record.reproducer = Some(Box::new(Reproducer {
-was_waiting: false,
+        was_waiting: false,
         plan: BASE.with(stimulus.clone()),
         by_roles: stimulus.schedule.clone(),
         failed_by: None,

@@ -113,7 +113,10 @@ impl<'a> Summary<'a> {
     pub fn unfinished_recovery(&self) -> Option<String> {
         self.runs.iter().find_map(|run| {
             let problem = run.awaited.as_ref()?;
-            Some(format!("the time ended while seed {} waited for a recovery: {problem}", run.seed))
+            Some(format!(
+                "the time ended while seed {} waited for a recovery: {problem}",
+                run.seed
+            ))
         })
     }
 

@@ -100,8 +100,7 @@ pub fn of(
     let faults = faults.filter(|name| has_client_host || record(name).needs != Capability::Clients);
     let promises = plan.promised();
     let is_void = |name: &str| promises.are_void_under(name);
-    let faults =
-        faults.filter(|name| !is_void(name));
+    let faults = faults.filter(|name| !is_void(name));
     // Many databases trust their files, so damage needs a promise.
     let detects_damage = !promises.detects_damage_in.is_empty();
     let faults = faults.filter(|name| detects_damage || !record(name).leaves_damage);
@@ -110,8 +109,9 @@ pub fn of(
     let keeps_power = is_chosen && plan.contract.crash_model == CrashModel::Process;
     let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
     let view = View {
- promises: promises.clone(),
- ..View::of(can, largest) };
+        promises: promises.clone(),
+        ..View::of(can, largest)
+    };
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));
     let workloads = system.capabilities().workloads();
     let faults = Vec::from_iter(faults.map(String::from));

@@ -46,7 +46,7 @@ fn of_flags(flags: Vec<String>) -> Option<Reproducer> {
     let run = args::read_run(Vec::from_iter(flags.into_iter().map(OsString::from))).ok()?;
     let plan = as_remembered(*run.plan);
     Some(Reproducer {
-was_waiting: false,
+        was_waiting: false,
         by_roles: plan.stimulus.schedule.clone(),
         failed_by: None,
         faults_began_ns: None,

@@ -228,7 +228,9 @@ impl MemberControl<'_> {
         };
         let listed = self.listed_by(leader).await;
         listed.is_some_and(|members| self.led().into_iter().all(|node| has(&members, node)))
-            && lock(&self.0.pending.nodes).values().all(|standing| !standing.must_restart)
+            && lock(&self.0.pending.nodes)
+                .values()
+                .all(|standing| !standing.must_restart)
     }
 
     /// Does what one node needs. `members` is the leader's list.

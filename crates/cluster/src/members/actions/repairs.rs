@@ -52,7 +52,8 @@ impl ActionControl<'_> {
         };
 
         let mut nodes = cluster.nodes().into_iter();
-        let are_all_up = failed.silent.is_empty() && nodes.all(|node| cluster.processes().is_running(node));
+        let are_all_up =
+            failed.silent.is_empty() && nodes.all(|node| cluster.processes().is_running(node));
         let wait = Duration::from_nanos(failed.machine.recovery_wait_ns.unwrap_or(0));
 
         let repairs = lock(&cluster.pending.repairs);
@@ -68,7 +69,9 @@ impl ActionControl<'_> {
 fn only_an_action_that_has_worked_can_be_refused() {
     let mut repairs = Repairs::default();
     let mut refused_after = |results: &[bool]| {
-        results.iter().for_each(|has_worked| repairs.note("rejoin", *has_worked));
+        results
+            .iter()
+            .for_each(|has_worked| repairs.note("rejoin", *has_worked));
         repairs.is_refused("rejoin", Duration::MAX)
     };
 

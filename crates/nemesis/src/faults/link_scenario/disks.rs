@@ -81,7 +81,9 @@ pub(super) async fn bad_disk(stage: &mut Stage<'_>, failing: Failing) -> Result<
     );
     // The next write to the same page saves what a failed sync has dropped, so often the disk stops before that.
     // A disk that has stopped loses power.
-    let stops = failing != Failing::Space && stage.chance(0.7) && stage.props.means == CrashModel::PowerLoss;
+    let stops = failing != Failing::Space
+        && stage.chance(0.7)
+        && stage.props.means == CrashModel::PowerLoss;
     if stops {
         let skip = stage.rng.random_range(2..=3);
         let trap = Trap::new(move |step| step.kind.call == call, skip, Means::Before);

@@ -461,11 +461,21 @@ fn no_scenario_is_drawn_that_needs_what_the_user_has_excluded() {
 
     view.most_down = MaxDown::Nodes(2);
     let limited = drawn(&view);
-    assert!(limited.iter().all(|(name, most)| *name != "blackout" && *most == Some(1)));
+    assert!(
+        limited
+            .iter()
+            .all(|(name, most)| *name != "blackout" && *most == Some(1))
+    );
     assert!(admits(&parsed("link-scenario:blackout"), &view).is_err());
 
     view.promises.void_under = vec!["kill".into(), "pause".into()];
-    let expected = ["catch-up", "deaf-leader", "late-messages", "majorities", "quiet"];
+    let expected = [
+        "catch-up",
+        "deaf-leader",
+        "late-messages",
+        "majorities",
+        "quiet",
+    ];
     assert_eq!(drawn(&view), expected.map(|name| (name, Some(0))));
 }
 

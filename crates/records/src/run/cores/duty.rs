@@ -55,7 +55,9 @@ impl Duty {
 
     /// Returns true if any majority of each group owes service.
     pub fn needs_only_majorities(&self) -> bool {
-        self.groups.iter().all(|(_, needs)| *needs == Quorum::Majority)
+        self.groups
+            .iter()
+            .all(|(_, needs)| *needs == Quorum::Majority)
     }
 
     /// Returns true if these nodes are a majority of each group in a period.

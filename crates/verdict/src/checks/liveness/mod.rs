@@ -134,10 +134,15 @@ pub(super) fn outages(run: &StoredRun) -> Option<Output> {
             let mut clauses = Vec::new();
             // A quorum that owed nothing may have stood still.
             if not_tested(run).is_none() {
-                clauses.push(format!("a healthy quorum was never unavailable for too long; {allowed}"));
+                clauses.push(format!(
+                    "a healthy quorum was never unavailable for too long; {allowed}"
+                ));
             }
             if !kinds.is_empty() {
-                clauses.push(format!("the cluster stayed available under {}", kinds.join(", ")));
+                clauses.push(format!(
+                    "the cluster stayed available under {}",
+                    kinds.join(", ")
+                ));
             }
             let summary = (!clauses.is_empty()).then(|| clauses.join("; "))?;
             Output::passed(summary)
@@ -151,14 +156,21 @@ pub(super) fn outages(run: &StoredRun) -> Option<Output> {
 /// Says that `outages` is not tested, if the run had a connected majority that owed no service.
 pub(super) fn not_tested(run: &StoredRun) -> Option<NotTested> {
     let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
-    let duty = Duty::of(&run.plan, recovery, records::faults::cuts_ns(&run.injections));
+    let duty = Duty::of(
+        &run.plan,
+        recovery,
+        records::faults::cuts_ns(&run.injections),
+    );
     if duty.needs_only_majorities() || !run.plan.has_clients() {
         return None;
     }
 
     let periods = periods(run);
     periods.iter().enumerate().find(|(at, period)| {
-        !period.connected.is_empty() && duty.owed_from(&periods[..=*at], &period.connected).is_none()
+        !period.connected.is_empty()
+            && duty
+                .owed_from(&periods[..=*at], &period.connected)
+                .is_none()
     })?;
     let reason = match run.plan.target.replication {
         Replication::Majority => "serves_with in [promises] demands no service then",

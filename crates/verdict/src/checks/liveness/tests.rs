@@ -203,10 +203,7 @@ impl Story {
 
         let periods = self.periods.iter().cloned().chain([period(END, &[], None)]);
         let mut observations = Vec::from_iter(periods.map(Observation::Majority));
-        observations.extend(
-            (0..END)
-                .flat_map(|at| NODES.map(|node| self.status(at, node))),
-        );
+        observations.extend((0..END).flat_map(|at| NODES.map(|node| self.status(at, node))));
         observations.extend(self.others.clone());
         observations.sort_by_key(observation::time_ns);
 
@@ -276,6 +273,29 @@ fn reads_alone_are_no_service() {
         said.starts_with("XX") && said.contains("acknowledged no write"),
         "{said}"
     );
+}
+
+#[test]
+fn a_majority_that_owes_no_service_is_not_tested_and_gets_no_praise() {
+    use records::plan::promises::Quorum;
+
+    let with = |quorum| {
+        let mut run = Story::stuck_under(OneWayCut).run();
+        run.plan.contract.promises.serves_with = quorum;
+        run.plan.contract.limits.outage = Some(Duration::from_secs(10));
+        run
+    };
+
+    let all = with(Quorum::All);
+    assert!(outages(&all).is_none());
+    assert_eq!(
+        not_tested(&all).unwrap().to_string(),
+        "outages while a node was missing (serves_with in [promises] demands no service then)"
+    );
+
+    let all_but_one = with(Quorum::AllButOne);
+    assert_eq!(outages(&all_but_one).unwrap().valid(), checker::Valid::No);
+    assert_eq!(not_tested(&all_but_one), None);
 }
 
 #[test]

@@ -263,7 +263,9 @@ fn of_check(run: &StoredRun, name: &str, valid: Valid, summary: &str) -> Option<
         .and_then(|ending| ending.checks.get(name));
     let needs_nodes = own_result.is_some_and(|result| result.needs_nodes);
 
-    let shortfall = if row == catalogue::INTERRUPTED.name || is_own && run.ending.as_ref().is_some_and(is_skipped) {
+    let shortfall = if row == catalogue::INTERRUPTED.name
+        || is_own && run.ending.as_ref().is_some_and(is_skipped)
+    {
         Shortfall::Interrupted
     } else if needs_nodes || !is_own && catalogue::is_unknown_by_chance(row) {
         Shortfall::Chance

@@ -17,6 +17,8 @@ struct Bug {
     /// Line that another node or an earlier start logs, and that a clue of the system file must match.
     clue: Option<&'static str>,
     file: Option<&'static str>,
+    /// True if the damage is that of a failed sync.
+    failed_sync: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -47,6 +49,7 @@ const fn bug(
         shows,
         clue: None,
         file: None,
+        failed_sync: false,
     }
 }
 
@@ -58,6 +61,11 @@ impl Bug {
 
     const fn damaging(mut self, file: &'static str) -> Bug {
         self.file = Some(file);
+        self
+    }
+
+    const fn by_failed_sync(mut self) -> Bug {
+        self.failed_sync = true;
         self
     }
 
@@ -92,6 +100,7 @@ impl Bug {
             system: self.system.into(),
             versions: vec![self.versions[0].into()],
             nodes: Some(self.nodes),
+            failed_sync: self.failed_sync,
             faults: [self.fault.into()].into(),
             clues: self
                 .clue
@@ -135,6 +144,10 @@ impl Bug {
         bugs.retain(|miss| miss.fault != self.fault || miss.versions != self.versions);
         bugs.extend(self.clue.map(|_| self.after("all is well")));
         bugs.extend(self.file.map(|_| self.damaging("other/file")));
+        bugs.extend(self.failed_sync.then_some(Bug {
+            failed_sync: false,
+            ..self
+        }));
 
         match self.shows {
             Shows::Line(exit, line, [from, to]) => {
@@ -219,7 +232,8 @@ const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(
         "exited with 2", "invalid freelist page: N, page type is unknown<N>, in bbolt.(*freelist).read"))
         .damaging("member/snap/db"),
-    bug("etcd", ["3.4.23", "3.5.0"], "disk-error", LOSS).damaging("member/wal/0000000000000000-0000000000000000.wal"),
+    bug("etcd", ["3.4.23", "3.5.0"], "disk-error", LOSS)
+        .damaging("member/wal/0000000000000000-0000000000000000.wal").by_failed_sync(),
     bug("etcd", ["3.4.23", "3.5.0"], "membership", Shows::Symptom(Class::NoRecovery, "recovery", "a node does not answer"))
         .after("failed to publish local member to cluster through raft"),
     bug("etcd", ETCD, "sequence", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind"))
@@ -279,7 +293,7 @@ const BUGS: &[Bug] = &[
         .damaging("db/#ib_16384_0.dblwr"),
 
     bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")),
-    bug("nats", ["2.9.10", "2.10.0"], "kill", LOSS),
+    bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Explained(Class::LostWrite, LOST_WRITE, "The key is absent.")),
     bug("nats", ["2.9.10", "2.10.0"], "partition", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")),
     bug("nats:safe-stream", ["2.10.27", "2.11.0"], "partition", Shows::Symptom(Class::LostWrite, "native-queue", "lost message")),
     bug("nats:safe-stream", NATS, "clock-skew", Shows::Symptom(Class::NoRecovery, "recovery", "messages are held back")),

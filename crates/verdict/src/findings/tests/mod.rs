@@ -362,7 +362,9 @@ fn a_run_that_waited_for_a_recovery_is_named_and_comes_before_all_others() {
     };
     let night = Night::default().with((1..9).map(cut_short).chain([sighting.clone()]));
     assert_eq!(
-        Summary::of(&night, &Known::default()).unfinished_recovery().unwrap(),
+        Summary::of(&night, &Known::default())
+            .unfinished_recovery()
+            .unwrap(),
         "the time ended while seed 1 waited for a recovery: n3 has not caught up"
     );
 
