@@ -62,7 +62,7 @@ pub enum Observation {
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
-    /// State of a long wait for a recovery. A run that is killed during the wait has no other record of it.
+    /// State of a wait for a recovery. A run that is killed during the wait has no other record of it.
     Awaited {
         /// Time of the look at the nodes.
         time_ns: u64,
@@ -311,7 +311,7 @@ pub struct FollowerStatus {
     pub applied: u64,
 }
 
-/// Returns what the cluster lacked at the end of the last long wait for a recovery. `None` if that wait succeeded.
+/// Returns what the cluster lacked at the end of the last wait for a recovery. `None` if that wait succeeded.
 pub fn awaited(observations: &[Observation]) -> Option<&str> {
     observations.iter().rev().find_map(|seen| match seen {
         Observation::Awaited { problem, .. } => Some(problem.as_deref()),

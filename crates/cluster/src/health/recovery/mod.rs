@@ -152,7 +152,7 @@ impl FailedRecovery {
 pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
     let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
     let mut restarts = BTreeMap::new();
-    let mut noted = None;
+    let mut noted = began;
     loop {
         let of_group = |group: Group| {
             let fresh = cluster.members().statuses_among(&group.nodes, began);
@@ -170,8 +170,8 @@ pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Proble
         let problems = cluster.groups().into_iter().filter_map(of_group);
         let problem = problems.reduce(Problem::and);
 
-        if noted.unwrap_or(began).elapsed() > NOTE_EVERY || noted.is_some() && problem.is_none() {
-            noted = Some(Instant::now());
+        if problem.is_none() || noted.elapsed() > NOTE_EVERY {
+            noted = Instant::now();
             cluster.observe(&Observation::Awaited {
                 time_ns: cluster.now_ns(),
                 problem: problem.as_ref().map(|problem| problem.words.clone()),
