@@ -24,7 +24,7 @@ const TIMED_OUT: &str = "timed out";
 ///
 /// Writes time out around most failures. So they are suspects only where the database says that they leave traces.
 pub(super) fn point_out(verdict: &mut Verdict, input: &Input<'_>) {
-    if !input.allowances.partial_writes {
+    if !leaves_traces(input) {
         return;
     }
 
@@ -38,7 +38,10 @@ pub(super) fn point_out(verdict: &mut Verdict, input: &Input<'_>) {
         };
         violation.explanation += &format!("\n{}", vanished.remark);
 
-        if vanished.is_for_good && violation.kind() == Some(AnomalyKind::StaleRead) {
+        if vanished.is_for_good
+            && input.allowances.partial_writes
+            && violation.kind() == Some(AnomalyKind::StaleRead)
+        {
             violation.anomaly = AnomalyKind::LostWrite.into();
             if position == 0 {
                 verdict.summary += " Its value never comes back, so that is a lost write.";
@@ -49,7 +52,7 @@ pub(super) fn point_out(verdict: &mut Verdict, input: &Input<'_>) {
 
 /// Adds the same line to failures that are lost writes already.
 pub(super) fn explain_losses(failures: &mut [CheckFailure], input: &Input<'_>) {
-    if !input.allowances.partial_writes {
+    if !leaves_traces(input) {
         return;
     }
 
@@ -65,6 +68,10 @@ pub(super) fn explain_losses(failures: &mut [CheckFailure], input: &Input<'_>) {
             failure.explanation += &format!("\n{}", vanished.remark);
         }
     }
+}
+
+fn leaves_traces(input: &Input<'_>) -> bool {
+    input.allowances.partial_writes || !input.allowances.reads.is_linearizable()
 }
 
 /// A key that vanished after an overwrite had broken off.

@@ -269,7 +269,7 @@ const BUGS: &[Bug] = &[
     bug("garage", NO_VERSION, "fd-exhaustion", Shows::Line(
         "", "ERROR garage::server: S3 API server exited with error: IO error: Too many open files (os error 24)",
         ["Too many open files", "Address in use"])),
-    bug("minio", ["2025.1.20", "2026.1.1"], "partition", Shows::Explained(Class::LostWrite, LOST_WRITE, "The key is absent.")),
+    bug("minio", ["2025.1.20", "2026.1.1"], "partition", Shows::Explained(Class::LostWrite, LOST_WRITE, VANISHED)),
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(Class::Anomaly, "stale read", "Process 2 read no value from k2")),
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(
         Class::Anomaly, "stale read", "Process 2's compare-and-set from 4 to 58 failed and said that it found no value")),
