@@ -1,9 +1,10 @@
-//! The one measurement of overload: how late a probe thread of the harness, or a runnable node, got a CPU. The probe also
-//! notices when the harness runs out of file descriptors.
+//! The one measurement of overload: how late the harness, or a runnable node, got a CPU. A probe thread wakes up regularly, and
+//! reads for how long the kernel has let each thread wait. The harness's other threads count too, because they are the nodes'
+//! clients, links and disks. The probe also notices when the harness runs out of file descriptors.
 //!
 //! The number of runnable threads proves nothing, because they may run on other CPUs or at a lower priority. Nor does a delay
-//! that the database causes itself. So the time in which a node ran is taken from that node's wait, and the share of the CPUs
-//! that all nodes had is taken from the result.
+//! that a program causes itself. So the time in which a program ran is taken from its wait, and the share of the CPUs that
+//! the nodes had is taken from the result.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -34,7 +35,7 @@ const CROWDED: f64 = 0.15;
 pub enum Trouble {
     /// The kernel did not schedule it for a while.
     Stall(Stall),
-    /// The probe or a node waited for a CPU for most of this period.
+    /// The harness or a node waited for a CPU for most of this period.
     Overload(Stall),
     /// They waited less, but enough to delay a heartbeat.
     Crowded(Stall),
@@ -51,12 +52,19 @@ pub struct Stall {
     pub duration: Duration,
 }
 
+/// The threads of the harness and of each node at one moment.
+#[derive(Default)]
+struct Threads {
+    own: Vec<Thread>,
+    nodes: Vec<Vec<Thread>>,
+}
+
 /// The delays since a moment.
 struct Delays {
     since: Instant,
     /// Sum of the times by which the probe woke up late.
     of_probe: Duration,
-    /// The counters of the nodes' threads at that moment, by ID.
+    /// The counters of all threads at that moment, by ID.
     before: BTreeMap<u32, Thread>,
     cpus: usize,
     /// That of the harness. A thread with a higher one has chosen to wait.
@@ -64,41 +72,49 @@ struct Delays {
 }
 
 impl Delays {
-    fn new(nodes: &[Vec<Thread>]) -> Delays {
-        let own = Thread::all_of(std::process::id()).next();
-        let threads = nodes.iter().flatten();
+    fn new(since: Instant, threads: &Threads) -> Delays {
+        let all = threads.nodes.iter().flatten().chain(&threads.own);
 
         Delays {
-            since: Instant::now(),
+            since,
             of_probe: Duration::ZERO,
-            before: threads.map(|thread| (thread.id, *thread)).collect(),
+            before: all.map(|thread| (thread.id, *thread)).collect(),
             cpus: thread::available_parallelism().map_or(1, usize::from),
-            niceness: own.map_or(0, |thread| thread.niceness),
+            niceness: threads.own.first().map_or(0, |thread| thread.niceness),
         }
     }
 
-    /// Returns the trouble of the period that ends now, at which the nodes have these threads.
-    fn trouble(&self, nodes: &[Vec<Thread>], ended: Instant) -> Option<Trouble> {
+    fn before(&self, thread: &Thread) -> Thread {
+        self.before.get(&thread.id).copied().unwrap_or_default()
+    }
+
+    /// Returns the CPU time of a program in the period.
+    fn ran(&self, program: &[Thread]) -> Duration {
+        let threads = program.iter();
+        threads
+            .map(|it| it.ran.saturating_sub(self.before(it).ran))
+            .sum()
+    }
+
+    /// Returns for how long a program was runnable in a period, and yet none of its threads ran.
+    fn delay(&self, program: &[Thread], period: Duration) -> Duration {
+        let eager = program.iter().filter(|it| it.niceness <= self.niceness);
+        let waits = eager.map(|it| it.waited.saturating_sub(self.before(it).waited));
+        let longest = waits.max().unwrap_or_default().min(period);
+        longest.saturating_sub(self.ran(program))
+    }
+
+    /// Returns the trouble of the period that ends now.
+    fn trouble(&self, threads: &Threads, ended: Instant) -> Option<Trouble> {
         let duration = ended - self.since;
-        let mut delay = self.of_probe;
-        let mut all_ran = Duration::ZERO;
+        let programs = threads.nodes.iter().chain([&threads.own]);
+        let delays = programs.map(|program| self.delay(program, duration));
+        let delay = delays.fold(self.of_probe, Duration::max);
 
-        for threads in nodes {
-            let mut ran = Duration::ZERO;
-            let mut waited = Duration::ZERO;
-            for thread in threads {
-                let before = self.before.get(&thread.id).copied().unwrap_or_default();
-                ran += thread.ran.saturating_sub(before.ran);
-                if thread.niceness <= self.niceness {
-                    waited = waited.max(thread.waited.saturating_sub(before.waited));
-                }
-            }
-            delay = delay.max(waited.min(duration).saturating_sub(ran));
-            all_ran += ran;
-        }
-
-        let share_of_others = 1.0 - all_ran.div_duration_f64(duration) / self.cpus as f64;
+        let nodes_ran: Duration = threads.nodes.iter().map(|node| self.ran(node)).sum();
+        let share_of_others = 1.0 - nodes_ran.div_duration_f64(duration) / self.cpus as f64;
         let share = delay.div_duration_f64(duration) * share_of_others;
+
         let period = Stall { ended, duration };
         if share > OVERLOADED {
             Some(Trouble::Overload(period))
@@ -118,20 +134,24 @@ pub struct Watch {
 impl Watch {
     /// Starts the thread. It calls `tell` for each stall longer than `threshold`, such as
     /// [`WORTH_REPORTING`], for overload and for missing file descriptors. It wakes up 50 times a second.
-    /// `threads` returns the threads of each node.
+    /// `of_nodes` returns the threads of each node.
     ///
     /// # Errors
     /// The thread cannot be started.
     pub fn start(
         threshold: Duration,
-        threads: impl Fn() -> Vec<Vec<Thread>> + Send + 'static,
+        of_nodes: impl Fn() -> Vec<Vec<Thread>> + Send + 'static,
         mut tell: impl FnMut(Trouble) + Send + 'static,
     ) -> io::Result<Watch> {
+        let threads = move || Threads {
+            own: Thread::all_of(std::process::id()).collect(),
+            nodes: of_nodes(),
+        };
         let (end, ended) = mpsc::channel::<()>();
         let thread = thread::Builder::new()
             .name("stalls".to_owned())
             .spawn(move || {
-                let mut delays = Delays::new(&threads());
+                let mut delays = Delays::new(Instant::now(), &threads());
                 let mut before = Instant::now();
                 let mut shortage: Option<Instant> = None;
                 // The timeout uses the monotonic clock. The loop ends as soon as the sender is
@@ -143,14 +163,11 @@ impl Watch {
                     }
                     delays.of_probe += (now - before).saturating_sub(PERIOD);
                     if now >= delays.since + DELAYS_OVER {
-                        let nodes = threads();
-                        if let Some(trouble) = delays.trouble(&nodes, now) {
+                        let threads = threads();
+                        if let Some(trouble) = delays.trouble(&threads, now) {
                             tell(trouble);
                         }
-                        delays = Delays {
-                            since: now,
-                            ..Delays::new(&nodes)
-                        };
+                        delays = Delays::new(now, &threads);
                     }
                     if shortage.is_none_or(|last| now >= last + BETWEEN_SHORTAGES)
                         && descriptors::none_left()
@@ -205,25 +222,26 @@ mod tests {
         );
     }
 
-    /// Judges a second on two CPUs. Each node is a number of equal threads, their times in milliseconds, and their niceness.
-    fn judge(probe_ms: u64, nodes: &[(u32, u64, u64, i32)]) -> &'static str {
+    /// Returns equal threads, with their times in milliseconds.
+    fn program(count: u32, ran_ms: u64, waited_ms: u64, niceness: i32) -> Vec<Thread> {
+        Vec::from_iter((0..count).map(|id| Thread {
+            id,
+            ran: Duration::from_millis(ran_ms),
+            waited: Duration::from_millis(waited_ms),
+            niceness,
+            is_blocked: false,
+        }))
+    }
+
+    /// Judges a second on two CPUs.
+    fn judge(probe_ms: u64, own: Vec<Thread>, nodes: Vec<Vec<Thread>>) -> &'static str {
         let delays = Delays {
             of_probe: Duration::from_millis(probe_ms),
             cpus: 2,
-            niceness: 0,
-            ..Delays::new(&[])
+            ..Delays::new(Instant::now(), &Threads::default())
         };
-        let nodes = Vec::from_iter(nodes.iter().map(|&(count, ran_ms, waited_ms, niceness)| {
-            Vec::from_iter((0..count).map(|id| Thread {
-                id,
-                ran: Duration::from_millis(ran_ms),
-                waited: Duration::from_millis(waited_ms),
-                niceness,
-                is_blocked: false,
-            }))
-        }));
 
-        match delays.trouble(&nodes, delays.since + DELAYS_OVER) {
+        match delays.trouble(&Threads { own, nodes }, delays.since + DELAYS_OVER) {
             Some(Trouble::Overload(_)) => "overloaded",
             Some(_) => "crowded",
             None => "calm",
@@ -231,20 +249,25 @@ mod tests {
     }
 
     #[test]
-    fn a_late_probe_or_a_waiting_node_is_an_overload() {
-        assert_eq!(judge(20, &[(4, 10, 20, 0)]), "calm");
-        assert_eq!(judge(300, &[]), "crowded");
-        assert_eq!(judge(700, &[]), "overloaded");
-        assert_eq!(judge(20, &[(1, 100, 400, 0)]), "crowded");
-        assert_eq!(judge(20, &[(1, 100, 900, 0)]), "overloaded");
+    fn a_late_harness_or_a_waiting_node_is_an_overload() {
+        let with_node = |waited_ms| judge(20, vec![], vec![program(1, 100, waited_ms, 0)]);
+        assert_eq!(with_node(200), "calm");
+        assert_eq!(with_node(400), "crowded");
+        assert_eq!(with_node(900), "overloaded");
+
+        assert_eq!(judge(300, vec![], vec![]), "crowded");
+        assert_eq!(judge(700, vec![], vec![]), "overloaded");
+        // The nodes sleep while they wait for their disks and links.
+        assert_eq!(judge(300, program(8, 20, 900, 0), vec![]), "overloaded");
     }
 
     #[test]
     fn the_busy_threads_of_the_database_are_no_overload() {
-        // They delay each other, another node and the probe.
-        assert_eq!(judge(600, &[(22, 85, 915, 0), (1, 80, 900, 0)]), "calm");
+        // They delay each other, another node and the harness.
+        let nodes = vec![program(22, 85, 915, 0), program(1, 80, 900, 0)];
+        assert_eq!(judge(600, program(1, 50, 900, 0), nodes), "calm");
         // They have chosen to wait for all other programs.
-        assert_eq!(judge(20, &[(22, 1, 999, 20)]), "calm");
+        assert_eq!(judge(20, vec![], vec![program(22, 1, 999, 20)]), "calm");
     }
 
     #[test]

@@ -150,7 +150,8 @@ async fn wait(
 ) -> Result<Duration, Problem> {
     let Testbed { plan, cluster, .. } = testbed;
     let limit = cluster.profile().recovers_within + options.extra_time;
-    let window = [options.writes_since, cluster.began().elapsed() + limit];
+    let since = Instant::now();
+    let until = || since - cluster.began() + cluster.cores().extended(since, limit);
     let after = recovery::wait(cluster, limit).await?;
 
     // A scenario may have stopped the clients, so that the nodes had to catch up without new writes.
@@ -173,12 +174,13 @@ async fn wait(
         Some(began)
     };
     let nodes = plan.for_workload().nodes;
-    *wrote_again = match writes::wait(clients.ledger(), nodes, window, work).await {
-        Writes::Work => Some(true),
-        Writes::Undecided => Some(false),
-        Writes::Untried => None,
-        Writes::Fail(problem) => return Err(problem),
-    };
+    *wrote_again =
+        match writes::wait(clients.ledger(), nodes, options.writes_since, until, work).await {
+            Writes::Work => Some(true),
+            Writes::Undecided => Some(false),
+            Writes::Untried => None,
+            Writes::Fail(problem) => return Err(problem),
+        };
 
     if plan.stimulus.plays_sequences() && clients.has_load() {
         has_worked |= complete_operations(testbed, clients).await;

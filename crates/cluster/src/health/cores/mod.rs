@@ -111,10 +111,14 @@ impl Cores {
         lock(&self.starved).since(since)
     }
 
-    /// Returns true if more than `limit` has passed since a moment. Times in which the machine was starved extend the
-    /// limit, at most to twice its length.
+    /// Returns a limit that began at a moment. Times in which the machine was starved extend it, at most to twice its length.
+    pub fn extended(&self, since: Instant, limit: Duration) -> Duration {
+        limit + self.starved_since(since).min(limit)
+    }
+
+    /// Returns true if such a limit has passed.
     pub fn is_overdue(&self, since: Instant, limit: Duration) -> bool {
-        since.elapsed() > limit + self.starved_since(since).min(limit)
+        since.elapsed() > self.extended(since, limit)
     }
 
     /// Notes that the machine was overloaded, or held programs up, for this long until now.

@@ -31,17 +31,18 @@ pub enum Writes {
 /// may keep refusing them.
 ///
 /// `work` runs the workload for a moment and returns when that began, or `None` if the run was stopped. It runs until one
-/// round has begun after `until`. All times are since the run began.
+/// round has begun after the time that `until` returns then. All times are since the run began.
 pub async fn wait(
     ledger: &Mutex<Ledger>,
     nodes: u16,
-    [since, until]: [Duration; 2],
+    since: Duration,
+    until: impl Fn() -> Duration,
     mut work: impl AsyncFnMut() -> Option<Duration>,
 ) -> Writes {
     let mut round = since;
     loop {
         let state = state(&lock(ledger), nodes, since, round);
-        if matches!(state, Writes::Work | Writes::Untried) || round > until {
+        if matches!(state, Writes::Work | Writes::Untried) || round > until() {
             return state;
         }
         match work().await {
