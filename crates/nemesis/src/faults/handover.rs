@@ -84,11 +84,10 @@ impl Injector for Handover {
         first.shuffle(rng);
         first.sort_by_key(|node| view.leader != Some(*node));
         first.truncate(view.nodes.len() / 2 + 1);
+        let may_kill = !view.promises.are_void_under(facts::KILL.name);
         let shared = match settings.word("shared") {
             Some(chosen) => chosen,
-            None if rng.random_bool(KEPT) || view.promises.are_void_under(facts::KILL.name) => {
-                Shared::Keep
-            }
+            None if rng.random_bool(KEPT) || !may_kill => Shared::Keep,
             None => Shared::Kill,
         };
         let what = match shared {

@@ -78,7 +78,7 @@ mod tests {
         assert_eq!(after(0, Some(10)), None);
         assert_eq!(after(5, Some(10)), None);
         assert_eq!(after(6, Some(10)), excuse);
-        // Earlier releases stored the overload only if it was most of the wait.
+        // A record without the length of the wait has an overload only if that was most of the wait.
         assert_eq!(after(6, None), excuse);
     }
 

@@ -32,30 +32,18 @@ pub(super) fn allowances(run: &StoredRun) -> Allowances {
 pub(super) fn not_tested(run: &StoredRun) -> Vec<NotTested> {
     let promises = run.plan.promised();
     let all = [
-        (
-            promises.stale_reads,
-            "stale_reads",
-            "the freshness of reads",
-        ),
-        (
-            promises.spurious_mismatches,
-            "spurious_mismatches",
-            "refusals of true conditions",
-        ),
-        (promises.duplicates, "duplicates", "repeated deliveries"),
-        (
-            promises.double_acks,
-            "double_acks",
-            "double acknowledgements",
-        ),
-        (promises.reordering, "reordering", "the order of messages"),
+        (promises.stale_reads, "stale reads"),
+        (promises.spurious_mismatches, "refusals of true conditions"),
+        (promises.duplicates, "repeated deliveries"),
+        (promises.double_acks, "double acknowledgements"),
+        (promises.reordering, "reordered messages"),
     ];
 
     all.into_iter()
-        .filter(|(when, ..)| *when == When::Always && run.plan.has_clients())
-        .map(|(_, promise, what)| NotTested::Unpromised {
+        .filter(|(when, _)| *when == When::Always && run.plan.has_clients())
+        .map(|(_, what)| NotTested::Unpromised {
             what: what.into(),
-            reason: format!("{promise} = \"always\" turns that check off"),
+            reason: "[promises] allows them at any time".into(),
         })
         .collect()
 }

@@ -120,9 +120,10 @@ impl Script {
 
     /// Returns the limit for its kills. The scenarios of disks kill one node, and must do so before they go on.
     fn most_down(self, view: &View) -> Option<usize> {
+        let may_kill = !view.promises.are_void_under(facts::KILL.name);
         match self {
             Script::BadDisk | Script::DamagedCopy => None,
-            _ if view.promises.are_void_under(facts::KILL.name) => Some(0),
+            _ if !may_kill => Some(0),
             // The scenario has reserved one node of the limit, and other faults may take the rest.
             _ => is_limited(view).then_some(1),
         }

@@ -368,9 +368,13 @@ fn a_run_that_waited_for_a_recovery_is_named_and_comes_before_all_others() {
         "the time ended while seed 1 waited for a recovery: n3 has not caught up"
     );
 
-    let second = database.next_night(&night, ALL);
-    assert_eq!(second.records[0].purpose, Purpose::Retry(1));
-    assert!(matches!(second.records[1].purpose, Purpose::Repeat(_)));
+    let agenda = super::agenda::Agenda {
+        night: &next_night(&night),
+        running: &[],
+    };
+    let first = agenda.first();
+    assert_eq!(first[0].purpose, Purpose::Retry(1));
+    assert!(matches!(first[1].purpose, Purpose::Repeat(_)));
 }
 
 #[test]
