@@ -25,8 +25,8 @@ const BETWEEN_SHORTAGES: Duration = Duration::from_millis(100);
 
 /// Time over which delays are added up.
 const DELAYS_OVER: Duration = Duration::from_secs(1);
-/// Share of that time from which delays may explain a missed deadline.
-const OVERLOADED: f64 = 0.5;
+/// Share of that time from which delays may explain a missed deadline. A request passes several threads, and waits for each.
+const OVERLOADED: f64 = 0.3;
 /// Share of that time from which a single delay may have been longer than an election timeout.
 const CROWDED: f64 = 0.15;
 
@@ -35,7 +35,7 @@ const CROWDED: f64 = 0.15;
 pub enum Trouble {
     /// The kernel did not schedule it for a while.
     Stall(Stall),
-    /// The harness or a node waited for a CPU for most of this period.
+    /// The harness or a node waited for a CPU for much of this period.
     Overload(Stall),
     /// They waited less, but enough to delay a heartbeat.
     Crowded(Stall),
@@ -252,13 +252,13 @@ mod tests {
     fn a_late_harness_or_a_waiting_node_is_an_overload() {
         let with_node = |waited_ms| judge(20, vec![], vec![program(1, 100, waited_ms, 0)]);
         assert_eq!(with_node(200), "calm");
-        assert_eq!(with_node(400), "crowded");
+        assert_eq!(with_node(320), "crowded");
         assert_eq!(with_node(900), "overloaded");
 
-        assert_eq!(judge(300, vec![], vec![]), "crowded");
+        assert_eq!(judge(200, vec![], vec![]), "crowded");
         assert_eq!(judge(700, vec![], vec![]), "overloaded");
         // The nodes sleep while they wait for their disks and links.
-        assert_eq!(judge(300, program(8, 20, 900, 0), vec![]), "overloaded");
+        assert_eq!(judge(100, program(8, 20, 900, 0), vec![]), "overloaded");
     }
 
     #[test]

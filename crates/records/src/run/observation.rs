@@ -41,7 +41,7 @@ pub enum Observation {
         /// Length of the period in nanoseconds.
         duration_ns: u64,
     },
-    /// Period for most of which other programs kept the harness or a runnable node from the CPUs.
+    /// Period for much of which other programs kept the harness or a runnable node from the CPUs.
     Overload {
         /// End of the period.
         time_ns: u64,
