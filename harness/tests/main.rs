@@ -24,6 +24,7 @@ mod programs;
 mod released;
 mod runner;
 mod s3;
+mod samples;
 mod sealed_store;
 mod sequences;
 mod series;

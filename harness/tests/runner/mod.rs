@@ -9,7 +9,7 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-pub(crate) use stored::stored;
+pub(crate) use stored::{FLAGS, is_recording, record, stored, unpack};
 
 pub(crate) const HARNESS: &str = env!("CARGO_BIN_EXE_harness");
 /// The built-in store.
@@ -144,7 +144,7 @@ fn failures(run: &Path) -> Vec<String> {
 #[track_caller]
 pub(crate) fn golden(name: &str, text: &str) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name(name);
-    if std::env::var_os("REWRITE_GOLDEN").is_some() || stored::is_recording() {
+    if std::env::var_os("REWRITE_GOLDEN").is_some() || is_recording() {
         fs::write(&path, text).expect("it can be written");
     }
 

@@ -11,9 +11,11 @@ use super::{HARNESS, LATEST, Outcome, finish, golden, run};
 
 const STORE: &str = "harness/tests/stored";
 /// File of a stored run with the flags that made it.
-const FLAGS: &str = "flags.txt";
+pub(crate) const FLAGS: &str = "flags.txt";
 /// Largest size of an archive. The repository keeps each version for ever.
 const MOST_BYTES: u64 = 64 << 10;
+/// Size after which a log is cut off. `ending.json` has the causes and the clues of the whole log.
+const MOST_LOG_BYTES: usize = 32 << 10;
 /// Length up to which a path of this machine may be the end of another one by chance.
 const SHORT_PATH: usize = 8;
 /// Files that a check writes, or that no check reads.
@@ -25,7 +27,7 @@ const LEFT_OUT: [&str; 5] = [
     "harness.log",
 ];
 
-pub(super) fn is_recording() -> bool {
+pub(crate) fn is_recording() -> bool {
     std::env::var_os("RECORD_RUNS").is_some()
 }
 
@@ -49,8 +51,7 @@ pub(crate) fn stored(directory: &Path, name: &str, flags: &str) -> Outcome {
 
     let advice = format!("run this test with RECORD_RUNS=1 to record {name}");
     assert!(archive.is_file(), "{advice}");
-    fs::create_dir_all(&latest).expect("a directory");
-    tar("--extract", &archive, &latest);
+    unpack(&archive, &latest);
     assert_eq!(super::read(directory, FLAGS), flags, "{advice}");
 
     let checked = run(directory, &format!("check {LATEST}"));
@@ -69,8 +70,14 @@ pub(crate) fn stored(directory: &Path, name: &str, flags: &str) -> Outcome {
     checked
 }
 
+/// Unpacks an archive into a directory, which need not exist.
+pub(crate) fn unpack(archive: &Path, directory: &Path) {
+    fs::create_dir_all(directory).expect("a directory");
+    tar("--extract", archive, directory);
+}
+
 /// Does a run, and packs it. Returns its outcome, unless the machine was starved: the stored verdict may then differ.
-fn record(directory: &Path, flags: &str, archive: &Path) -> Option<Outcome> {
+pub(crate) fn record(directory: &Path, flags: &str, archive: &Path) -> Option<Outcome> {
     let live = run(directory, flags);
     let latest = directory.join(LATEST);
     assert!(latest.join(records::HISTORY).is_file(), "{}", live.said);
@@ -78,7 +85,10 @@ fn record(directory: &Path, flags: &str, archive: &Path) -> Option<Outcome> {
     let copy = tempfile::tempdir().expect("a directory");
     fs::create_dir(copy.path().join("nodes")).expect("a directory");
     for name in records_in(&latest) {
-        let bytes = fs::read(latest.join(&name)).expect("a file of the run");
+        let mut bytes = fs::read(latest.join(&name)).expect("a file of the run");
+        if name.extension() == Some(OsStr::new("log")) {
+            bytes.truncate(MOST_LOG_BYTES);
+        }
         fs::write(copy.path().join(name), without_paths(bytes, directory)).expect("a file");
     }
     fs::write(copy.path().join(FLAGS), flags).expect("a file");
@@ -167,6 +177,6 @@ fn tar(action: &str, archive: &Path, directory: &Path) {
     .arg(archive)
     .arg("--directory")
     .arg(directory)
-    .arg(".");
+    .args((action == "--create").then_some("."));
     finish(&mut tar).expect(0, &[]);
 }
