@@ -378,6 +378,12 @@ impl<'a, B: Clone> Spread<'a, B> {
             self.limit = self.limit.min(end);
         }
 
+        // Btrfs refers to the new page only in a transaction that also has the earlier resize.
+        let inside = common(bytes, &(0..self.length.unwrap_or(0)));
+        self.damage.facts.tears_page |= self.has_lost_resize
+            && !inside.is_empty()
+            && !self.old_sectors.gaps(&inside).is_empty();
+
         if !lost.is_empty() {
             let of_write = self.damage.writes.entry(position).or_default();
             of_write.extend(lost.iter().cloned());

@@ -40,6 +40,7 @@
 //! - Writes with `O_DIRECT` are unsynced, as on a drive with a volatile cache.
 //! - Each unsynced sector of 512 bytes may have any of its contents since the last sync (Pillai et al., OSDI 2014).
 //! - `ftruncate` and `fallocate` extend a file in one step. A lost truncation may have zeroed the rest of its last page.
+//! - A new length can be lost although a later write inside the old length survives.
 //! - A failed fsync drops the data that it should have written, and the next fsync succeeds (Rebello et al., ATC 2020).
 //! - An unsynced write becomes durable after 35 s, or when its file has more than 64 MiB of unsynced data.
 //! - A change of a mode, an owner, a time or an extended attribute is an entry of the journal, as a rename is.

@@ -306,6 +306,13 @@ impl Writer<'_> {
         self.growing.as_ref()?.inodes.get(&inode).copied()
     }
 
+    /// Returns the inode number that programs see for the file with this inode. A file that has none yet gets `offered`.
+    pub fn shown_inode(&self, inode: u64, offered: u64) -> Option<u64> {
+        let file = self.file(inode)?;
+        let mut shown = lock(&self.growing.as_ref()?.recording.store.shown_inodes);
+        Some(*shown.entry(file).or_insert(offered))
+    }
+
     /// Returns the entry of the directory with this inode.
     pub fn name(&self, directory: u64, name: &OsStr) -> Option<Name> {
         Some(Name {

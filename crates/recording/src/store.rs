@@ -1,10 +1,12 @@
 //! The bytes behind the recordings of one run: the first files, and the data of all recorded writes.
 
+use std::collections::HashMap;
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::SystemTime;
 
@@ -26,6 +28,8 @@ pub(crate) struct Store {
     pub(crate) nodes: usize,
     /// The wall clock when the run began.
     pub(crate) began: SystemTime,
+    /// The inode numbers that programs have seen. A copy on a crash state sees the same numbers.
+    pub(crate) shown_inodes: Mutex<HashMap<FileId, u64>>,
     data: File,
     /// No offset is used twice, so equal sources always stand for equal bytes.
     data_end: AtomicU64,
@@ -49,6 +53,7 @@ impl Store {
             model,
             nodes,
             began,
+            shown_inodes: Mutex::default(),
             data: File::create_new(&data_path)?,
             data_end: AtomicU64::new(0),
             next_file: AtomicU32::new(0),

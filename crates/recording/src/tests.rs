@@ -549,6 +549,31 @@ fn a_torn_write_of_a_frequent_kind_does_not_wait_for_all_rare_kinds() {
 }
 
 #[test]
+fn a_header_can_survive_without_the_length_that_it_names() {
+    for model in DiskModel::ALL {
+        let mut program = Program::start(model, NO_LIMITS);
+        program.create("db");
+        program.write("db", 0, &[1; 4096]);
+        program.sync("db");
+        program.sync_directory();
+        program.serve(|program| {
+            program.write("db", 4096, &[2; 8192]);
+            program.write("db", 0, &[3; 4096]);
+            program.sync("db");
+        });
+
+        let mut recorded = program.finish();
+        let mut choice = recorded.choice();
+        let mut states = std::iter::from_fn(|| choice.next(false));
+        let is_found = states.any(|state| {
+            let files = recorded.files(&state.crashed);
+            files.get("db").is_some_and(|db| *db == [3; 4096])
+        });
+        assert!(is_found, "{model}");
+    }
+}
+
+#[test]
 fn a_failed_sync_of_the_directory_is_ignored_and_not_missing() {
     let cause = replacing_store(|program, data| {
         write_new_file(program, data);

@@ -3,7 +3,7 @@
 //! While the page asks for a full disk, writes to regular files below the folder fail with ENOSPC.
 //! This is stricter than most file systems, where a program can overwrite the data that it has.
 //! Here every write fails, as on a copy-on-write file system. A program can still read, remove,
-//! shrink and create empty files.
+//! set the length of files, and create empty files.
 //!
 //! For a failing sync, one sync fails with EIO, and nothing is synced.
 //!
@@ -19,15 +19,10 @@ use libc::{EIO, ENOSPC, iovec, off_t, size_t, ssize_t};
 use crate::page::Page;
 use crate::{attach, real};
 
-/// Returns whether a call must fail because the disk is full. This affects a file below the folder
-/// if `concerned` returns true for it. The function then counts the refusal and sets `errno` to
-/// ENOSPC. Otherwise it leaves `errno` unchanged.
+/// Returns whether a call must fail because the disk is full. This affects a file below the folder.
+/// The function then counts the refusal and sets `errno` to ENOSPC. Otherwise it leaves `errno` unchanged.
 #[inline]
-fn refuse(
-    fd: c_int,
-    count: impl Fn(&'static Page) -> &'static AtomicU64,
-    concerned: impl Fn(&libc::stat) -> bool,
-) -> bool {
+fn refuse(fd: c_int, count: impl Fn(&'static Page) -> &'static AtomicU64) -> bool {
     let Some(page) = attach::page() else {
         return false;
     };
@@ -35,7 +30,7 @@ fn refuse(
         return false;
     }
     let saved = real::errno();
-    let refused = below_folder(fd, concerned);
+    let refused = below_folder(fd);
     if refused {
         count(page).fetch_add(1, Ordering::Relaxed);
     }
@@ -53,7 +48,7 @@ fn wait_for_disk(fd: c_int) {
         return;
     }
     let saved = real::errno();
-    if below_folder(fd, |_| true) {
+    if below_folder(fd) {
         while page.disk_hangs.load(Ordering::Relaxed) == 1 {
             // SAFETY: `poll` gets no descriptors, so it only waits for a millisecond.
             unsafe { libc::poll(null_mut(), 0, 1) };
@@ -69,7 +64,7 @@ fn count_sync(fd: c_int) {
         return;
     };
     let saved = real::errno();
-    if hangs.load(Ordering::Relaxed) > 1 && below_folder(fd, |_| true) {
+    if hangs.load(Ordering::Relaxed) > 1 && below_folder(fd) {
         let lower = |left: u64| left.checked_sub(1).filter(|left| *left > 0);
         let _ = hangs.try_update(Ordering::Relaxed, Ordering::Relaxed, lower);
     }
@@ -78,13 +73,13 @@ fn count_sync(fd: c_int) {
 
 fn refuse_write(fd: c_int) -> bool {
     wait_for_disk(fd);
-    refuse(fd, |page| &page.writes_refused, |_| true)
+    refuse(fd, |page| &page.writes_refused)
 }
 
 fn refuse_sync(fd: c_int) -> bool {
     wait_for_disk(fd);
     count_sync(fd);
-    refuse(fd, |page| &page.syncs_refused, |_| true)
+    refuse(fd, |page| &page.syncs_refused)
 }
 
 /// Returns whether this sync must fail. If so, it counts the failure and sets `errno` to EIO.
@@ -99,7 +94,7 @@ fn fail_sync(fd: c_int) -> bool {
     }
     let saved = real::errno();
     let left = |left: u64| left.checked_sub(1);
-    let fails = below_folder(fd, |_| true)
+    let fails = below_folder(fd)
         && page
             .sync_error
             .try_update(Ordering::Relaxed, Ordering::Relaxed, left)
@@ -111,10 +106,10 @@ fn fail_sync(fd: c_int) -> bool {
     fails
 }
 
-/// Returns whether `fd` is a regular file below the folder for which `concerned` returns true.
+/// Returns whether `fd` is a regular file below the folder.
 #[cold]
 #[inline(never)]
-fn below_folder(fd: c_int, concerned: impl Fn(&libc::stat) -> bool) -> bool {
+fn below_folder(fd: c_int) -> bool {
     let folder = attach::folder();
     if folder.is_empty() {
         return false;
@@ -127,7 +122,7 @@ fn below_folder(fd: c_int, concerned: impl Fn(&libc::stat) -> bool) -> bool {
         }
         stat.assume_init()
     };
-    if stat.st_mode & libc::S_IFMT != libc::S_IFREG || !concerned(&stat) {
+    if stat.st_mode & libc::S_IFMT != libc::S_IFREG {
         return false;
     }
     let mut link = [0u8; 32];
@@ -219,18 +214,12 @@ asks! {
     fdatasync as fdatasync(fd), if refuse_sync(fd) || fail_sync(fd);
     fallocate as fallocate(fd, mode: c_int, at: off_t, len: off_t), if takes_space(mode) && refuse_write(fd);
     fallocate64 as fallocate(fd, mode: c_int, at: off_t, len: off_t), if takes_space(mode) && refuse_write(fd);
-    ftruncate as ftruncate(fd, len: off_t), if refuse_growth(fd, len);
-    ftruncate64 as ftruncate(fd, len: off_t), if refuse_growth(fd, len);
 }
 
 /// Returns whether `fallocate` takes space in this mode. Punching holes and collapsing ranges free
 /// it.
 fn takes_space(mode: c_int) -> bool {
     mode & (libc::FALLOC_FL_PUNCH_HOLE | libc::FALLOC_FL_COLLAPSE_RANGE) == 0
-}
-
-fn refuse_growth(fd: c_int, len: off_t) -> bool {
-    refuse(fd, |page| &page.writes_refused, |stat| len > stat.st_size)
 }
 
 /// Replaces posix_fallocate(3). It returns the error as its result and leaves `errno` unchanged.

@@ -59,8 +59,8 @@ macro_rules! real {
 }
 
 use libc::{
-    SYS_fallocate, SYS_fdatasync, SYS_fsync, SYS_ftruncate, SYS_pwrite64, SYS_pwritev,
-    SYS_pwritev2, SYS_write, SYS_writev, iovec, off_t, size_t, ssize_t, syscall,
+    SYS_fallocate, SYS_fdatasync, SYS_fsync, SYS_pwrite64, SYS_pwritev, SYS_pwritev2, SYS_write,
+    SYS_writev, iovec, off_t, size_t, ssize_t, syscall,
 };
 
 real! {
@@ -82,7 +82,6 @@ real! {
     // Returns the error as its result.
     posix_fallocate(fd: c_int, at: off_t, len: off_t) -> c_int,
         else if syscall(SYS_fallocate, fd, 0, at, len) == 0 { 0 } else { errno() };
-    ftruncate(fd: c_int, len: off_t) -> c_int, else syscall(SYS_ftruncate, fd, len) as c_int;
 }
 
 /// Returns this thread's `errno`.

@@ -141,7 +141,9 @@ impl Disks {
 
     /// Returns the handle for the syncs of a node that the harness catches as system calls. `None` without disks.
     pub fn syncs(&self, node: NodeId) -> Option<Syncs> {
-        let syncs = self.of.get(&node)?.syncs();
+        let mut syncs = self.of.get(&node)?.syncs();
+        // A copy gets no faults, and has no tracer that would repeat an interrupted call.
+        syncs.can_stall = self.seen_in.is_none();
         Some(match &self.seen_in {
             Some(directory) => syncs.seen_at(directory.join(node.to_string())),
             None => syncs,

@@ -66,6 +66,8 @@ pub enum Survivors {
     AllButPage,
     /// All but one of the unsynced writes to one file.
     AllButWrite,
+    /// All but the new length of one file, whose writes inside the old length survive.
+    AllButLength,
     /// All but the data of one file. 0 stands for the file that was written last.
     AllButFile(u8),
     /// All but one change of a name or of attributes. 0 stands for the last one.
@@ -215,6 +217,7 @@ fn with_one_state(model: &Model, point: &Point) -> Vec<Survivors> {
     match point.occasion {
         Occasion::BeforeSync | Occasion::AfterData => {
             possible.extend(partial_writes(model, point, floor));
+            possible.extend(can_lose_length_alone(model, point).then_some(Survivors::AllButLength));
         }
         Occasion::AfterReply if has_unsynced_first_start(model) => {
             possible.extend([Survivors::NothingOfFirstStart, Survivors::NamesOfFirstStart]);
@@ -247,6 +250,25 @@ fn partial_writes(model: &Model, point: &Point, floor: Position) -> Vec<Survivor
         possible.extend((model.store.model == DiskModel::Posix).then_some(Survivors::OldBytes));
     }
     possible
+}
+
+/// Returns true if the point's file has an unsynced length, and an unsynced write inside both its old and its new length.
+fn can_lose_length_alone(model: &Model, point: &Point) -> bool {
+    // A sync ends the changes, so only there does a look at all of them stay cheap.
+    let most = match point.occasion {
+        Occasion::BeforeSync => usize::MAX,
+        _ => RECENT,
+    };
+    let changes = changes_of(model, point.disk, point.file, floor(model)).take(most);
+
+    let lengths = changes.clone().filter_map(|change| match change.effect {
+        Effect::Growth { from, to } | Effect::Resize { from, to } => Some(from.min(to)),
+        Effect::Write { .. } => None,
+    });
+    let shortest = lengths.min().unwrap_or(0);
+    changes
+        .filter_map(Pending::written)
+        .any(|bytes| bytes.start < shortest)
 }
 
 fn has_unsynced_first_start(model: &Model) -> bool {
@@ -317,6 +339,7 @@ impl Chooser<'_> {
                 let writes = self.bytes_within(&(0..u64::MAX), false);
                 Vec::from_iter(self.choose(writes, variant, random))
             }
+            Survivors::AllButLength => self.lengths(),
             Survivors::Torn => self.tear(Tear::Anywhere(random), false),
             Survivors::TornShort => self.tear(Tear::Anywhere(random), true),
             Survivors::TornHeader => self.tear(Tear::InHeader, false),
@@ -391,6 +414,18 @@ impl Chooser<'_> {
 
     fn own_writes(&self) -> impl Iterator<Item = &Range<u64>> {
         self.own_changes().filter_map(Pending::written)
+    }
+
+    /// Loses all unsynced lengths of the point's file.
+    fn lengths(&self) -> Vec<Loss> {
+        let losses = self.own_changes().filter_map(|change| match change.effect {
+            Effect::Write { .. } => None,
+            Effect::Growth { .. } => change.whole_loss(),
+            Effect::Resize { .. } => Some(Loss::Entry {
+                position: change.position,
+            }),
+        });
+        losses.collect()
     }
 
     /// Loses all unsynced writes to these bytes of the point's file. Its length survives.

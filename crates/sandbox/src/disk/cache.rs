@@ -1,6 +1,6 @@
 //! Lets the kernel keep names and attributes for a moment. Without that, each part of each path costs two calls.
 //!
-//! Two things change files behind the kernel's back. A power loss gives all files new numbers: the kernel sees that at the
+//! Two things change files behind the kernel's back. A power loss gives all files a new generation: the kernel sees that at the
 //! top directory, and drops all below it. So a power loss waits until the kernel has no name of the top directory, and an
 //! edit waits until it has dropped everything.
 

@@ -164,7 +164,7 @@ impl Names {
 
     /// Syncs a directory or bytes of a file, as `fsync(2)` does, or `fdatasync(2)` with `only_data`.
     pub(super) fn sync(&mut self, file: Id, bytes: Range<u64>, only_data: bool) -> io::Result<()> {
-        // A number from before a power loss is stale.
+        // A file that no program has found since a power loss is stale.
         self.tree.cached(file)?;
         self.recorded.sync(
             &self.tree,

@@ -156,8 +156,6 @@ pub(super) struct Files {
     pub(super) copies: Copies,
     open: Mutex<HashMap<u64, Arc<Open>>>,
     next: AtomicU64,
-    /// The file and the bytes that each thread is about to sync with `msync(2)`.
-    pub(super) msyncs: Mutex<HashMap<u32, (Id, Range<u64>)>>,
     /// Faults of this disk.
     pub(super) rules: Rules,
     /// Kinds of steps so far. `None` while nobody needs them.
@@ -204,7 +202,6 @@ impl Files {
             kernel: OnceLock::new(),
             open: Mutex::default(),
             next: AtomicU64::new(1),
-            msyncs: Mutex::default(),
             rules: Rules::default(),
             learned: Mutex::default(),
             maps: OnceLock::new(),
@@ -567,6 +564,7 @@ impl Files {
     pub(super) fn open(&self, id: Id, flags: i32, opener: u32) -> io::Result<u64> {
         let author = self.author(opener);
         let names = self.names();
+        names.tree.check_looked_up(id)?;
         let opened = Open {
             id,
             file: open_below(&names.tree.path(id)?)?,
@@ -740,6 +738,7 @@ impl Files {
             let mut names = self.names();
             let top = names.tree.names_in_root();
             names.clear();
+            names.tree.forget_numbers();
             top
         };
         *lock(&self.calls) = CallLog::default();

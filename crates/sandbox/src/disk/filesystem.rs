@@ -8,6 +8,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
+use disk_model::WHOLE;
 use fuser::{
     Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation,
     INodeNo, InitFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr,
@@ -26,6 +27,7 @@ use super::cached_pages::BLOCK;
 use super::caller::Caller;
 use super::files::{Files, LARGEST_WRITE, Open, Subject};
 use super::maps::OWN_FLAG;
+use super::msync;
 use super::old_bytes;
 use super::recorded::Origin;
 use super::rules::{Call, Fate, Place};
@@ -64,7 +66,7 @@ pub(super) struct Kernel(pub(super) Arc<Files>, pub(super) FopenFlags);
 impl Kernel {
     /// Returns how long the kernel may keep the attributes of a file, and the names in it if it is a directory.
     fn kept(&self, id: INodeNo) -> Duration {
-        // The power loss of one container gives no file of a shared disk a new number.
+        // The power loss of one container gives no file of a shared disk a new generation.
         if self.0.is_shared() {
             NOT_KEPT
         } else {
@@ -271,6 +273,15 @@ impl Kernel {
         reply.written(length);
     }
 
+    fn generation(&self) -> Generation {
+        self.0.names().tree.generation
+    }
+
+    fn entry(&self, found: io::Result<FileAttr>, reply: ReplyEntry) {
+        let found = or_reply!(found, reply);
+        reply.entry(&NOT_KEPT, &found, self.generation());
+    }
+
     /// Opens a file that was just made.
     fn created(
         &self,
@@ -286,7 +297,7 @@ impl Kernel {
         reply.created(
             &NOT_KEPT,
             &made,
-            Generation(0),
+            self.generation(),
             handle,
             self.open_flags(flags),
         );
@@ -340,11 +351,6 @@ fn empty(done: io::Result<()>, reply: ReplyEmpty) {
     reply.ok();
 }
 
-fn entry(found: io::Result<FileAttr>, reply: ReplyEntry) {
-    let found = or_reply!(found, reply);
-    reply.entry(&NOT_KEPT, &found, Generation(0));
-}
-
 impl Filesystem for Kernel {
     fn init(&mut self, _request: &Request, config: &mut KernelConfig) -> io::Result<()> {
         // An error means that the kernel allows less, which only costs time.
@@ -371,7 +377,7 @@ impl Filesystem for Kernel {
             .entry(None, |names| names.tree.find(&named(parent, name)));
         let found = or_reply!(found, reply);
         let attributes_kept = self.attributes_kept(found.ino, &found);
-        reply.entry_with_ttls(&attributes_kept, &name_kept, &found, Generation(0));
+        reply.entry_with_ttls(&attributes_kept, &name_kept, &found, self.generation());
     }
 
     fn forget(&self, _: &Request, id: INodeNo, lookups: u64) {
@@ -425,13 +431,7 @@ impl Filesystem for Kernel {
                 Subject::Bytes(id.0, length..length),
                 reply
             );
-            let before = or_reply!(self.0.names().tree.attributes(id.0), reply).size;
-            let call = if length > before {
-                Call::Write
-            } else {
-                Call::Free
-            };
-            or_reply!(self.fate(author, call, id.0).result(), reply);
+            or_reply!(self.fate(author, Call::Free, id.0).result(), reply);
             or_reply!(self.0.resize(author, id.0, length), reply);
         }
         if drops_privileges {
@@ -509,7 +509,7 @@ impl Filesystem for Kernel {
         self.0.record_maps();
         let kind = type_bits(kind);
         let make = |path: &Path| Ok(stat::mknod(path, kind, stat::Mode::S_IRUSR, device.into())?);
-        entry(
+        self.entry(
             self.0.make(author, named(parent, name), owner, mode, make),
             reply,
         );
@@ -537,7 +537,7 @@ impl Filesystem for Kernel {
         );
         let make = |path: &Path| fs::create_dir(path);
         let made = self.0.make(author, named(parent, name), owner, mode, make);
-        entry(made, reply);
+        self.entry(made, reply);
     }
 
     fn symlink(
@@ -553,7 +553,7 @@ impl Filesystem for Kernel {
         let author = self.0.author(request.pid());
         self.0.record_maps();
         let make = |path: &Path| std::os::unix::fs::symlink(target, path);
-        entry(
+        self.entry(
             self.0
                 .make(author, named(parent, name), owner, Mode::empty(), make),
             reply,
@@ -581,7 +581,7 @@ impl Filesystem for Kernel {
             names.link(id.0, named(parent, name))?;
             names.tree.attributes(id.0)
         });
-        entry(linked, reply);
+        self.entry(linked, reply);
     }
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -894,13 +894,20 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
-        let msync = lock(&self.0.msyncs).remove(&request.pid());
-        let bytes = match msync {
-            Some((file, bytes)) if file == opened.id && only_data => bytes,
-            _ => opened.synced_by(request.pid()),
+        let thread = request.pid();
+        let done = |synced| empty(synced, reply);
+
+        let bytes = opened.synced_by(thread);
+        let may_be_msync = only_data && opened.is_mappable && bytes == WHOLE;
+        let Some(memory) = may_be_msync.then(|| msync::memory_of(thread)).flatten() else {
+            return self.sync(thread, opened, bytes, only_data, done);
         };
-        self.sync(request.pid(), opened, bytes, only_data, |synced| {
-            empty(synced, reply)
+
+        // A look at the maps may wait for a page fault, which needs a thread of this disk.
+        let kernel = self.clone();
+        std::thread::spawn(move || {
+            let bytes = msync::mapped_bytes(thread, &memory, opened.id).unwrap_or(WHOLE);
+            kernel.sync(thread, opened, bytes, only_data, done);
         });
     }
 

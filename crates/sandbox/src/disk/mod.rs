@@ -28,6 +28,7 @@ mod files;
 mod filesystem;
 mod holes;
 mod maps;
+mod msync;
 mod names;
 mod old_bytes;
 pub(crate) mod overlay;
@@ -193,6 +194,7 @@ impl Disk {
         Syncs {
             files: self.files.clone(),
             folder: self.folder.clone(),
+            can_stall: true,
         }
     }
 
@@ -488,7 +490,9 @@ pub fn record(
 
     for (number, (disk, names)) in disks.iter().zip(&mut stopped).enumerate() {
         names.settle();
-        names.recorded = Recorded::new(recorder.of_disk(number), maps.clone());
+        let recorded = Recorded::new(recorder.of_disk(number), maps.clone());
+        names.tree.record(&recorded);
+        names.recorded = recorded;
         disk.files.maps.get_or_init(|| maps.clone());
     }
     Ok(recorder)

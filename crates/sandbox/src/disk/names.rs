@@ -135,7 +135,7 @@ impl Names {
         make: impl FnOnce(&Path) -> io::Result<()>,
     ) -> io::Result<Id> {
         make(&self.tree.path_of(&name)?)?;
-        let id = self.tree.find(&name)?.ino.0;
+        let id = self.tree.add_new(&name)?;
         self.created(id)?;
         let position = self.recorded.create(&self.tree, id, Some(&name));
         self.log_at(Step::Created(id, name), position, None);

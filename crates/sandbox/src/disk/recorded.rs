@@ -51,6 +51,13 @@ impl Recorded {
         Some(recorder.writer(self.now.unwrap_or_else(Instant::now)))
     }
 
+    /// Returns the inode number that the file with this inode below has in the whole recording, and else `offered`.
+    pub(super) fn shown_inode(&self, inode: u64, offered: u64) -> u64 {
+        self.writer()
+            .and_then(|writer| writer.shown_inode(inode, offered))
+            .unwrap_or(offered)
+    }
+
     pub(super) fn push(&self, event: DiskEvent) -> Option<Position> {
         self.writer()?.push(event)
     }
@@ -146,7 +153,10 @@ impl Recorded {
                 Some(name) => Some(recorded_name(writer, tree, name)?),
                 None => None,
             };
-            writer.created(tree.inode_below(id)?, &tree.path(id).ok()?, name)
+            let inode = tree.inode_below(id)?;
+            let change = writer.created(inode, &tree.path(id).ok()?, name);
+            writer.shown_inode(inode, id);
+            change
         })
     }
 

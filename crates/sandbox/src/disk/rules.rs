@@ -19,9 +19,9 @@ use disk_model::{PAGE, SECTOR};
 pub enum Call {
     /// Reading a file.
     Read,
-    /// Writing to a file, or making it longer.
+    /// Writing to a file, or reserving space for it.
     Write,
-    /// Making a file shorter, or punching a hole into it. A full disk allows that.
+    /// Setting the length of a file, or punching a hole into it. A hole takes no space, so a full disk allows that.
     Free,
     /// Writing of a page that a program has changed through a memory map. The kernel does that later, and keeps an
     /// error for the next process that syncs or closes the file.

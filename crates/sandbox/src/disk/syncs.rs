@@ -1,11 +1,10 @@
 //! Syncs that the harness catches as system calls, before the kernel runs them.
 //!
 //! The kernel does not pass `sync(2)` and `syncfs(2)` on to a FUSE file system. It passes `fsync(2)` on, but holds the
-//! file's lock meanwhile (`fuse_fsync`), so a sync that stalled there would also stop writes to that file. It passes
-//! `msync(2)` on without its range, and `mmap(2)` not at all.
+//! file's lock meanwhile (`fuse_fsync`), so a sync that stalled there would also stop writes to that file. It does
+//! not pass `mmap(2)` on.
 
 use std::io;
-use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,7 +16,6 @@ use super::caller::Caller;
 use super::files::Files;
 use super::rules::{Call, Fate};
 use super::steps::DiskCall;
-use super::tree::Id;
 use crate::util::sync::lock;
 
 /// Handle of a disk for the threads that answer system calls. `thread` is always the id of the calling thread.
@@ -25,6 +23,8 @@ use crate::util::sync::lock;
 pub struct Syncs {
     pub(super) files: Arc<Files>,
     pub(crate) folder: PathBuf,
+    /// Set it to false if no sync will stall. Then `fsync(2)` and `fdatasync(2)` are not caught, so no signal can fail them.
+    pub can_stall: bool,
 }
 
 /// Sync of one file that must not begin yet.
@@ -108,16 +108,6 @@ impl Syncs {
         self.files.maps().is_some() && path.is_ok_and(|path| path.starts_with(&self.folder))
     }
 
-    /// Limits the next sync of a thread to the memory that its `msync(2)` names. `None` stands for any other sync.
-    pub(crate) fn will_sync(&self, thread: u32, memory: Option<Range<u64>>) {
-        let bytes = memory.and_then(|memory| mapped_bytes(thread, &memory));
-        let mut msyncs = lock(&self.files.msyncs);
-        match bytes {
-            Some(bytes) => msyncs.insert(thread, bytes),
-            None => msyncs.remove(&thread),
-        };
-    }
-
     /// Records a `sync_file_range(2)`, so that the cause of a crash state can name the call. By its manual page, the call
     /// writes no metadata and does not flush the drive's cache, so it makes nothing durable.
     pub(crate) fn record_range(&self, thread: u32, descriptor: i32) {
@@ -168,22 +158,4 @@ impl Syncs {
         }
         fate.result()
     }
-}
-
-/// Returns the inode and the bytes of the file that a thread has mapped to this memory. `None` unless one map has all of it.
-fn mapped_bytes(thread: u32, memory: &Range<u64>) -> Option<(Id, Range<u64>)> {
-    let hexadecimal = |text: &str| u64::from_str_radix(text, 16).ok();
-    let maps = std::fs::read(format!("/proc/{thread}/maps")).ok()?;
-
-    // See `proc_pid_maps(5)`: the addresses, the permissions, the offset, the device and the inode.
-    String::from_utf8_lossy(&maps).lines().find_map(|line| {
-        let mut fields = line.split(' ');
-        let (start, end) = fields.next()?.split_once('-')?;
-        let before = memory.start.checked_sub(hexadecimal(start)?)?;
-        (memory.end <= hexadecimal(end)?).then_some(())?;
-
-        let offset = hexadecimal(fields.nth(1)?)? + before;
-        let inode = fields.nth(1)?.parse().ok()?;
-        Some((inode, offset..offset + (memory.end - memory.start)))
-    })
 }

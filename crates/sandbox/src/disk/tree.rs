@@ -9,17 +9,19 @@ use std::fs::{self, DirBuilder, Metadata};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, LazyLock};
 
-use fuser::{FileAttr, INodeNo};
+use fuser::{FileAttr, Generation, INodeNo};
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 use super::authors::{Author, Authors};
 use super::cached_pages::CachedPages;
+use super::recorded::Recorded;
 use super::replaced::beside;
+use crate::util::kernel::Release;
 
-/// Number of a file or folder. No second file ever gets it.
+/// Number of a file or folder, which programs see as its inode number. It survives a power loss, and no second file gets it.
 pub(super) type Id = u64;
 
 /// Number of the data folder itself.
@@ -30,6 +32,10 @@ pub(super) const ROOT: Id = 1;
 /// Nodes share their System V IPC, and PostgreSQL takes its key from the inode of its data directory. With equal keys, a
 /// server that starts looks into the memory of another node, whose own start then fails (`PGSharedMemoryCreate`).
 const DISK_SPACING: u64 = 1 << 20;
+
+/// Before Linux 5.14, the kernel may keep the cached pages of a file whose generation has changed (`fuse_stale_inode`). So only
+/// a new number drops them there.
+static KEEPS_NUMBERS: LazyLock<bool> = LazyLock::new(|| !Release::running().is_before(5, 14));
 
 /// Entry of a folder.
 pub(super) type Name = disk_model::Name<Id>;
@@ -65,10 +71,22 @@ pub(super) struct Tree {
     by_inode: HashMap<u64, Id>,
     /// Inode number that programs see for the data folder. The kernel knows it as [`ROOT`].
     root_inode: u64,
-    next: Id,
+    last: Id,
+    /// Rises when the tree forgets its files. The kernel then takes each number for a new file.
+    pub(super) generation: Generation,
+    /// References of the kernel to files of earlier generations.
+    earlier_lookups: HashMap<Id, u64>,
+    /// The recording that knows the numbers of the files in a crash state.
+    recorded: Recorded,
 }
 
-/// Error for a number from before a power loss. The kernel then looks up the path again (`retry_estale`), so a name that it
+/// Returns the first of [`DISK_SPACING`] numbers that no other disk uses.
+fn new_range() -> Id {
+    static RANGES: AtomicU64 = AtomicU64::new(1);
+    RANGES.fetch_add(1, Relaxed) * DISK_SPACING
+}
+
+/// Error for a file that the kernel has known only before a power loss. The kernel then looks up the path again (`retry_estale`), so a name that it
 /// has kept for too long hides no file.
 fn stale() -> io::Error {
     io::Error::from_raw_os_error(libc::ESTALE)
@@ -82,9 +100,7 @@ pub(super) fn kept_beside(folder: &Path) -> PathBuf {
 impl Tree {
     /// Creates a tree that has only the data folder, which has this inode below the mount.
     pub(super) fn new(root: PathBuf, inode: u64, kept: PathBuf) -> Tree {
-        static DISKS: AtomicU64 = AtomicU64::new(1);
-        let root_inode = DISKS.fetch_add(1, Relaxed) * DISK_SPACING;
-
+        let root_inode = new_range();
         let folder = Node {
             inode,
             is_folder: true,
@@ -97,8 +113,31 @@ impl Tree {
             nodes: HashMap::from([(ROOT, folder)]),
             by_inode: HashMap::new(),
             root_inode,
-            next: root_inode + 1,
+            last: root_inode,
+            generation: Generation(0),
+            earlier_lookups: HashMap::new(),
+            recorded: Recorded::default(),
         }
+    }
+
+    /// Shares the numbers of the files with a recording, so that the disks of its crash states show the same numbers.
+    pub(super) fn record(&mut self, recorded: &Recorded) {
+        if !*KEEPS_NUMBERS {
+            return;
+        }
+        for (inode, id) in &self.by_inode {
+            recorded.shown_inode(*inode, *id);
+        }
+        self.root_inode = recorded.shown_inode(self.nodes[&ROOT].inode, self.root_inode);
+        self.recorded = recorded.clone();
+    }
+
+    fn new_number(&mut self) -> Id {
+        self.last += 1;
+        if self.last.is_multiple_of(DISK_SPACING) {
+            self.last = new_range();
+        }
+        self.last
     }
 
     /// Returns the inode number that programs see for a file.
@@ -254,12 +293,22 @@ impl Tree {
         self.as_seen(id, &below)
     }
 
+    /// Numbers a file that was just made. Its inode below may have been that of a deleted file.
+    pub(super) fn add_new(&mut self, name: &Name) -> io::Result<Id> {
+        let below = fs::symlink_metadata(self.path_of(name)?)?;
+        let id = self.new_number();
+        self.by_inode.insert(below.ino(), id);
+        Ok(self.number(name, below.ino(), below.is_dir()))
+    }
+
     /// Returns the number of the file that has this name and this inode below.
     pub(super) fn number(&mut self, name: &Name, inode: u64, is_folder: bool) -> Id {
-        let id = *self.by_inode.entry(inode).or_insert_with(|| {
-            self.next += 1;
-            self.next - 1
+        let id = self.by_inode.get(&inode).copied().unwrap_or_else(|| {
+            let offered = self.new_number();
+            self.recorded.shown_inode(inode, offered)
         });
+        self.by_inode.insert(inode, id);
+
         let new = || Node {
             inode,
             is_folder,
@@ -272,9 +321,8 @@ impl Tree {
 
     /// Creates an empty file without a name.
     pub(super) fn create_nameless(&mut self) -> io::Result<Id> {
-        let id = self.next;
+        let id = self.new_number();
         let inode = fs::File::create_new(self.room_for(id)?)?.metadata()?.ino();
-        self.next += 1;
         self.by_inode.insert(inode, id);
         self.nodes.insert(
             id,
@@ -349,8 +397,19 @@ impl Tree {
         self.update(id, |node| node.lookups += 1);
     }
 
-    /// Drops references of the kernel.
-    pub(super) fn forget(&mut self, id: Id, lookups: u64) {
+    /// Fails if the kernel knows a file only from an earlier generation, and so may have its old pages.
+    pub(super) fn check_looked_up(&self, id: Id) -> io::Result<()> {
+        let is_known = id == ROOT || self.node(id)?.lookups > 0;
+        is_known.then_some(()).ok_or_else(stale)
+    }
+
+    /// Drops references of the kernel. The request names no generation, so those to earlier generations go first.
+    pub(super) fn forget(&mut self, id: Id, mut lookups: u64) {
+        if let Some(earlier) = self.earlier_lookups.remove(&id) {
+            self.earlier_lookups
+                .extend((earlier > lookups).then(|| (id, earlier - lookups)));
+            lookups = lookups.saturating_sub(earlier);
+        }
         self.update(id, |node| {
             node.lookups = node.lookups.saturating_sub(lookups)
         });
@@ -396,12 +455,25 @@ impl Tree {
         }
     }
 
-    /// Deletes all kept files, and forgets everything but the data folder.
-    ///
-    /// Files get new numbers afterwards, so the kernel drops their cached pages and the errors that it has stored.
-    pub(super) fn clear(&mut self) {
-        self.nodes.retain(|id, _| *id == ROOT);
+    /// Forgets the numbers of the files, because their inodes below will belong to other files.
+    pub(super) fn forget_numbers(&mut self) {
         self.by_inode.clear();
+    }
+
+    /// Deletes all kept files, and forgets everything but the data folder and the numbers of the files.
+    ///
+    /// Files have a new generation afterwards, so the kernel drops their cached pages and the errors that it has stored.
+    pub(super) fn clear(&mut self) {
+        for (id, node) in self.nodes.extract_if(|id, _| *id != ROOT) {
+            if node.lookups > 0 {
+                *self.earlier_lookups.entry(id).or_default() += node.lookups;
+            }
+        }
+        self.generation.0 += 1;
+        if !*KEEPS_NUMBERS {
+            self.forget_numbers();
+        }
+
         // Ignore an error: the folder may not exist.
         let _ = fs::remove_dir_all(&self.kept);
     }

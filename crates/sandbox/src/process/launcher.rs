@@ -49,7 +49,7 @@ const MOST_LAST_READS: usize = 128;
 pub struct View {
     /// Pairs of a directory and the path at which the commands see it.
     pub directories: Vec<(PathBuf, PathBuf)>,
-    /// Disk that gets their `sync` and `syncfs`, if this machine allows seccomp.
+    /// Disk that gets their `sync` and `syncfs`, if this machine allows seccomp. Its syncs must not stall.
     pub disk: Option<Syncs>,
     /// Watch that sees their paths, on the same condition.
     pub paths: Option<PathWatch>,
@@ -93,7 +93,10 @@ impl Launcher {
         }
 
         let mut interceptors: Vec<Arc<dyn Interceptor>> = Vec::new();
-        interceptors.extend(view.disk.map(|disk| Arc::new(disk) as _));
+        if let Some(mut disk) = view.disk {
+            disk.can_stall = false;
+            interceptors.push(Arc::new(disk));
+        }
         interceptors.extend(view.paths.map(|paths| Arc::new(paths) as _));
         interceptors.extend(view.terminal.map(|file| Arc::new(Terminal::new(file)) as _));
         let has_filter = !interceptors.is_empty() && seccomp::problem().is_none();

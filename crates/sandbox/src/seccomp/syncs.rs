@@ -33,19 +33,16 @@ impl Syncs {
 
 impl Interceptor for Syncs {
     fn patterns(&self) -> Vec<Pattern> {
-        let numbers = [
-            libc::SYS_sync,
-            libc::SYS_syncfs,
-            libc::SYS_fsync,
-            libc::SYS_fdatasync,
-            libc::SYS_sync_file_range,
-            libc::SYS_msync,
-        ];
+        // A signal can end a caught call with EINTR, so only the calls that the disk needs are caught.
+        let mut numbers = vec![libc::SYS_sync, libc::SYS_syncfs, libc::SYS_sync_file_range];
+        if self.can_stall {
+            numbers.extend([libc::SYS_fsync, libc::SYS_fdatasync]);
+        }
         let pattern = |number| Pattern {
             number,
             conditions: Vec::new(),
         };
-        let mut patterns = Vec::from(numbers.map(pattern));
+        let mut patterns = Vec::from_iter(numbers.into_iter().map(pattern));
 
         // `MAP_SHARED_VALIDATE` has the bit of `MAP_SHARED` too.
         let writable = Condition::Bits {
@@ -80,15 +77,6 @@ impl Interceptor for Syncs {
                 drop(call);
             }));
         }
-        if call.number == libc::SYS_msync {
-            let [start, length, flags, ..] = call.arguments;
-            let is_sync = flags as i32 & libc::MS_SYNC != 0;
-            self.will_sync(
-                thread,
-                is_sync.then_some(start..start.saturating_add(length)),
-            );
-            return None;
-        }
 
         let descriptor = call.arguments[0] as i32;
         if call.number == libc::SYS_sync_file_range {
@@ -100,7 +88,6 @@ impl Interceptor for Syncs {
                 drop(call);
             }));
         }
-        self.will_sync(thread, None);
         let stall = self.stall(thread, descriptor)?;
         Some(Box::new(move || {
             stall.wait();

@@ -8,6 +8,9 @@
 //! registers with which the original call would return. Other code therefore never sees a changed call, and a signal that the program
 //! does get ends the call as usual.
 //!
+//! The tracer also repeats a call of the disk that a signal has ended while the call waited for the harness. Without seccomp, no
+//! signal would have interrupted that call.
+//!
 //! A program can still notice the tracer in these ways:
 //!
 //! - A continued wait may time out late, because the tracer does not know when it began. So a wait of over 2 s gets
@@ -24,9 +27,19 @@ use nix::unistd::Pid;
 
 use super::blocking::{Blocking, Request};
 use super::{Resume, Stop, signals};
-use crate::processor::{CallSite, ERESTARTSYS, Registers};
+use crate::processor::{CallSite, ERESTARTNOINTR, ERESTARTSYS, Registers};
 
 const INTERRUPTED: i64 = -libc::EINTR as i64;
+
+/// The calls that seccomp holds for a disk.
+const HELD_FOR_DISK: [libc::c_long; 6] = [
+    libc::SYS_fsync,
+    libc::SYS_fdatasync,
+    libc::SYS_sync,
+    libc::SYS_syncfs,
+    libc::SYS_sync_file_range,
+    libc::SYS_mmap,
+];
 
 /// A call of the program that the tracer continues.
 struct Continued {
@@ -79,6 +92,8 @@ pub(super) fn prepare(thread: Pid, stop: Stop, how: Resume) -> Resume {
     let Ok(mut registers) = Registers::of(thread) else {
         return how;
     };
+    repeat_after_handler(&mut registers);
+
     let Some(mut call) = known.or_else(|| Continued::of(thread, &registers)) else {
         return how;
     };
@@ -107,6 +122,18 @@ pub(super) fn prepare(thread: Pid, stop: Stop, how: Resume) -> Resume {
         Some(_) => call.request.repeat(&mut registers, call.returns_to),
     }
     how
+}
+
+/// Lets the kernel repeat an interrupted call of the disk, even if the signal's handler lacks `SA_RESTART`.
+fn repeat_after_handler(registers: &mut Registers) {
+    let call = registers.ended_call();
+    if call.is_some_and(|call| HELD_FOR_DISK.contains(&call.number))
+        && registers.result() == Some(-i64::from(ERESTARTSYS))
+    {
+        registers.set_result(-i64::from(ERESTARTNOINTR));
+        // This fails only if the thread was killed.
+        let _ = registers.write();
+    }
 }
 
 fn take(thread: Pid) -> Option<Continued> {

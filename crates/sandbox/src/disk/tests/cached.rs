@@ -239,3 +239,23 @@ fn a_sync_of_the_whole_disk_covers_a_store_through_a_map() {
     disk.lose_power(Loss::All, 1).unwrap();
     assert_eq!(fs::read(path).unwrap()[0], 1);
 }
+
+#[test]
+fn an_msync_covers_only_its_range() {
+    let Some((directory, disk)) = mounted() else {
+        return;
+    };
+    let path = directory.path().join("n1/map");
+    fs::write(&path, [0; 2 * PAGE]).unwrap();
+    disk.settle();
+
+    let script = "
+memory[0] = memory[4096] = 1
+second = ctypes.c_void_p(ctypes.addressof(memory.contents) + 4096)
+sys.exit(ctypes.CDLL(None).msync(second, ctypes.c_size_t(4096), 4))";
+    assert!(mapping(&path, 2 * PAGE, script).status().unwrap().success());
+
+    disk.lose_power(Loss::All, 0).unwrap();
+    let left = fs::read(&path).unwrap();
+    assert_eq!([left[0], left[PAGE]], [0, 1]);
+}

@@ -182,3 +182,42 @@ fn no_state_is_a_kill_while_only_the_kernel_may_have_a_change() {
     assert_eq!(found, [(true, 0), (false, 1)]);
     assert_eq!(choice.coverage().mapped_kills, 1);
 }
+
+fn inodes(root: &Path) -> [u64; 4] {
+    ["", "first", "d", "d/log"].map(|name| fs::metadata(root.join(name)).unwrap().ino())
+}
+
+#[test]
+fn inode_numbers_survive_a_power_loss_and_are_the_same_in_a_crash_state() {
+    let Some((directory, disk)) = mounted() else {
+        return;
+    };
+    let data = directory.path().join("n1");
+    fs::write(data.join("first"), "old").unwrap();
+    let recorder = begin(&disk, directory.path(), DiskModel::default());
+
+    fs::create_dir(data.join("d")).unwrap();
+    fs::write(data.join("d/log"), "synced").unwrap();
+    File::open(data.join("d/log")).unwrap().sync_all().unwrap();
+    let mut first = OpenOptions::new().write(true).open(data.join("first"));
+    first.as_mut().unwrap().write_all(b"new").unwrap();
+    assert_eq!(fs::read(data.join("first")).unwrap(), b"new");
+    drop(first);
+    acknowledge(&recorder);
+    let before = inodes(&data);
+    let timeline = Arc::new(Timeline::new(recorder.finish().unwrap()));
+
+    disk.lose_power(Loss::All, 0).unwrap();
+    assert_eq!(inodes(&data), before);
+    assert_eq!(fs::read(data.join("first")).unwrap(), b"old");
+
+    let state = directory.path().join("state");
+    let mut workspace = Workspace::new(&timeline, vec![state.clone()]);
+    let crashed = choice(&timeline).power_loss_after_last_write(&timeline);
+    let crashed = crashed.unwrap();
+    workspace.build(&crashed).unwrap();
+    let copy = Disk::mount(&state, DiskModel::default()).unwrap();
+    let recorder = workspace.record(&crashed, Instant::now(), LIMITS);
+    record(&[&copy], |_| Ok(recorder)).unwrap();
+    assert_eq!(inodes(&state), before);
+}

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use crate::disk::{Disk, DiskModel};
 use crate::failpoint::{Failpoints, Role, Scope};
 use crate::process::{ProcessTree, Surroundings};
 use crate::util::left_out;
@@ -82,4 +83,34 @@ fn calls_end_as_they_do_without_a_tracer() {
 #[test]
 fn a_wait_without_a_timeout_outlasts_tracers_that_come_and_go() {
     check(Tracer::Visitors, "endless_wait endless_wait");
+}
+
+#[test]
+fn a_signal_fails_no_sync_that_waits_for_the_harness() {
+    let directory = tempfile::tempdir().unwrap();
+    fs::create_dir(directory.path().join("n1")).unwrap();
+    let disk = Disk::mount(&directory.path().join("n1"), DiskModel::default());
+    let (Ok(disk), None) = (disk, Failpoints::problem()) else {
+        return left_out("it needs a disk and a tracer");
+    };
+    fs::write(directory.path().join("timer.c"), include_str!("timer.c")).unwrap();
+    let mut compiler = Command::new("cc");
+    compiler.args(["timer.c", "-o", "timer"]);
+    assert!(compiler.current_dir(&directory).status().unwrap().success());
+
+    let watch = Failpoints::new(None).watch().unwrap();
+    let surroundings = Surroundings {
+        gate: Some(watch.gate(Role::Tested).unwrap()),
+        disk: Some(disk.syncs()),
+        ..Surroundings::default()
+    };
+    let mut command = Command::new(directory.path().join("timer"));
+    command.current_dir(&directory);
+    let log = directory.path().join("log");
+    let tree = ProcessTree::spawn(surroundings, command, &log).unwrap();
+
+    while tree.exit().unwrap().is_none() {
+        sleep(Duration::from_millis(20));
+    }
+    assert_eq!(fs::read_to_string(log).unwrap(), "");
 }

@@ -107,9 +107,12 @@ fn a_full_disk_refuses_everything_that_takes_space_until_it_is_healed() {
     let request = format!("disk {}", bench.data("log"));
     assert_eq!(puppet.ask(&request), [0; 11]);
     bench.shim.set_disk_full(true);
-    assert_eq!(puppet.ask(&request), [[FULL; 10].as_slice(), &[0]].concat());
+    assert_eq!(
+        puppet.ask(&request),
+        [[FULL; 9].as_slice(), &[0; 2]].concat()
+    );
     let effect = bench.shim.effect();
-    assert_eq!((effect.writes_refused, effect.syncs_refused), (8, 2));
+    assert_eq!((effect.writes_refused, effect.syncs_refused), (7, 2));
     bench.shim.heal();
     assert_eq!(puppet.ask(&request), [0; 11]);
     assert_eq!(bench.shim.effect() - effect, Effect::default());

@@ -103,9 +103,9 @@ fn writes(path: &str) -> Vec<i64> {
             error(libc::pwritev2(fd, &part, 1, 0, 0) as i64),
             error(libc::fallocate(fd, 0, 0, 8192).into()),
             libc::posix_fallocate(fd, 0, 8192).into(),
-            error(libc::ftruncate(fd, 16384).into()),
             error(libc::fsync(fd).into()),
             error(libc::fdatasync(fd).into()),
+            error(libc::ftruncate(fd, 16384).into()),
             error(libc::ftruncate(fd, 0).into()),
         ];
         libc::close(fd);

@@ -131,6 +131,15 @@ fn examples_of_data() -> Vec<Example> {
         example("an extension survives without the data in it", IN_PLACE,
             [open("a", 0), resize(3 * PAGE), write(2, 2), COMMIT],
             &[("a", "8192×1 4096×0"), OLD_B]),
+        example("an extension is lost, and a later overwrite survives", IN_PLACE,
+            [open("a", 0), resize(4 * PAGE), write(0, 2), written_back(0)],
+            &[("a", "4096×2 4096×1"), OLD_B]),
+        example("an append is lost, and a later overwrite survives", IN_PLACE,
+            [open("a", 0), write(2, 3), write(0, 2), written_back(0)],
+            &[("a", "4096×2 4096×1"), OLD_B]),
+        example("a truncation is lost, and a later overwrite survives", &[Kind::Ext4],
+            [open("a", 0), resize(PAGE), write(0, 2), written_back(0)],
+            &[("a", "4096×2 4096×1"), OLD_B]),
         example("a truncation and a hole are lost", ALL_THREE,
             [open("a", 0), Action::Program(Call::Allocate(0, punch_hole, 0, PAGE)), resize(PAGE)],
             &[OLD_A, OLD_B]),
@@ -302,4 +311,27 @@ fn a_second_sync_does_not_write_what_the_first_has_failed_to_write() {
 
     let timeline = Timeline::new(recorder.finish().unwrap());
     assert_eq!(Modelled::of(directory, timeline).impossible(&left), None);
+}
+
+/// Fills a disk with `fill`, and then extends a file and writes into its new hole.
+fn grow_hole_on_full_disk(root: &std::path::Path, fill: impl FnOnce()) {
+    let file = fs::File::create(root.join("sparse")).unwrap();
+    fill();
+
+    file.set_len(1 << 30).unwrap();
+    let written = file.write_all_at(&vec![1; 8 << 20], PAGE);
+    assert_eq!(written.unwrap_err().raw_os_error(), Some(libc::ENOSPC));
+}
+
+#[test]
+#[ignore = "needs root and loop devices"]
+fn a_hole_grows_on_a_full_disk() {
+    let real = Real::mount(Kind::Ext4);
+    drop(real.prepare(ALIGNED));
+    grow_hole_on_full_disk(&real.path("live"), || {
+        real.shell("cat /dev/zero >live/filler 2>/dev/null || true");
+    });
+
+    let (_directory, disk) = mounted().unwrap();
+    grow_hole_on_full_disk(&disk.folder, || disk.want(1, all(Trouble::Full)));
 }
