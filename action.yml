@@ -15,7 +15,7 @@ inputs:
   flags:
     description: More flags of `ordeal campaign`, split at white space
   name:
-    description: Keeps apart the journals and artifacts of jobs that test the same system
+    description: Keeps apart the journals and artifacts of jobs whose other inputs and processor are the same
   drivers:
     description: Drivers to install beside those that the system file names
   journal:
@@ -33,6 +33,7 @@ runs:
         NIGHTLY_BINARY: ${{ inputs.binary }}
         NIGHTLY_DRIVERS: ${{ inputs.drivers }}
         NIGHTLY_KNOWN: ${{ inputs.known }}
+        NIGHTLY_FLAGS: ${{ inputs.flags }}
         NIGHTLY_NAME: ${{ inputs.name }}
 
     - id: programs
@@ -54,13 +55,16 @@ runs:
         path: ordeal-nightly/programs
         key: ${{ steps.keys.outputs.programs }}
 
-    # A cache cannot change, so each attempt saves its own, and restores the newest.
+    # A cache cannot change, so each attempt saves its own, and restores the newest. A job whose binary or flags
+    # have changed goes on with the newest journal of its system.
     - id: journal
       uses: actions/cache/restore@v6
       with:
         path: ordeal-nightly/campaign/campaign.jsonl
         key: ${{ steps.keys.outputs.name }}-${{ github.run_id }}-${{ github.run_attempt }}
-        restore-keys: ${{ steps.keys.outputs.name }}-
+        restore-keys: |
+          ${{ steps.keys.outputs.name }}-
+          ${{ steps.keys.outputs.family }}-
     - shell: bash
       run: |
         "$GITHUB_ACTION_PATH/scripts/nightly-job" prepare

@@ -6,6 +6,8 @@ mod mongodb;
 mod mysql;
 #[cfg(feature = "postgres")]
 mod postgres;
+#[cfg(feature = "pull")]
+mod pull;
 #[cfg(feature = "redis")]
 mod redis;
 mod shared;

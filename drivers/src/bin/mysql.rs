@@ -7,6 +7,7 @@
 //! | 1062 | duplicate key | not done | [InnoDB](https://dev.mysql.com/doc/refman/en/innodb-error-handling.html) |
 //! | 1205, 1114 | lock wait timeout; table full | not done | [InnoDB](https://dev.mysql.com/doc/refman/en/innodb-error-handling.html) |
 //! | 1213 | a deadlock, or a conflict between Galera's nodes | not done | [InnoDB](https://dev.mysql.com/doc/refman/en/innodb-error-handling.html) |
+//! | 1213, if the members of a Galera cluster have changed | The node may have aborted a commit that it had already sent to the others | unknown | `error_connection_failed` in `certify_commit` of wsrep-lib |
 //! | 1020 | the row has changed since the transaction read it | not done | [MariaDB](https://mariadb.com/kb/en/e1020) |
 //! | 1047 | the Galera node is outside the primary component | not done | [MariaDB](https://mariadb.com/docs/reference/mdb/status-variables/wsrep_cluster_status/) |
 //! | 1054, 1064, 1142, 1146 | an invalid statement, or missing privileges | not done | [InnoDB](https://dev.mysql.com/doc/refman/en/innodb-error-handling.html) |
@@ -24,7 +25,43 @@ fn main() -> std::process::ExitCode {
     drivers::serve::<Client<Mysql>>()
 }
 
-struct Mysql(Conn);
+struct Mysql {
+    connection: Conn,
+    /// The number of Galera's membership when the connection began. `None` for a server without Galera.
+    membership: Option<String>,
+}
+
+impl Mysql {
+    async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
+        let mut result = self.connection.query_iter(sql).await?;
+        let changed = result.affected_rows();
+        let first = result.next().await?.map(columns);
+        result.drop_result().await?;
+        Ok(Rows {
+            first,
+            changed,
+            warning: None,
+        })
+    }
+
+    async fn read_membership(&mut self) -> Result<Option<String>, Error> {
+        let rows = self
+            .query("SHOW STATUS LIKE 'wsrep_cluster_conf_id'")
+            .await?;
+        Ok(rows.first.and_then(|mut row| row.pop()?))
+    }
+
+    /// Returns true if the node has been in touch with its group ever since the connection began.
+    async fn has_stayed_in_group(&mut self) -> Result<bool, Error> {
+        // The status lags behind the group. This read passes through the group, and so waits for each earlier change.
+        self.query("SET @ordeal_wait = @@wsrep_sync_wait, wsrep_sync_wait = 1")
+            .await?;
+        self.query("SELECT 1").await?;
+        self.query("SET wsrep_sync_wait = @ordeal_wait").await?;
+
+        Ok(self.read_membership().await? == self.membership)
+    }
+}
 
 impl Connection for Mysql {
     const DIALECT: Dialect = Dialect {
@@ -54,19 +91,33 @@ impl Connection for Mysql {
             .max_allowed_packet(Some(1 << 24))
             .wait_timeout(Some(28_800));
         let connected = Conn::new(options).await;
-        connected.map(Mysql).map_err(|error| explain(&error))
+        let mut opened = Mysql {
+            connection: connected.map_err(|error| explain(&error))?,
+            membership: None,
+        };
+
+        // Some servers that speak the protocol lack the statement.
+        opened.membership = match opened.read_membership().await {
+            Err(Error::Server(_)) => None,
+            read => read.map_err(|error| explain(&error))?,
+        };
+        Ok(opened)
     }
 
     async fn run(&mut self, sql: &str) -> Result<Rows, Refusal> {
-        let mut result = self.0.query_iter(sql).await.map_err(refusal)?;
-        let changed = result.affected_rows();
-        let first = result.next().await.map_err(refusal)?.map(columns);
-        result.drop_result().await.map_err(refusal)?;
-        Ok(Rows {
-            first,
-            changed,
-            warning: None,
-        })
+        let error = match self.query(sql).await {
+            Ok(rows) => return Ok(rows),
+            Err(error) => error,
+        };
+
+        let is_conflict = matches!(&error, Error::Server(said) if said.code == CONFLICT);
+        if is_conflict
+            && self.membership.is_some()
+            && !self.has_stayed_in_group().await.unwrap_or(false)
+        {
+            return Err(Refusal::Unknown(explain(&error)));
+        }
+        Err(refusal(error))
     }
 }
 
@@ -102,6 +153,9 @@ const UNDONE: &[u16] = &[
     8028, // TiDB: a table that changed during the transaction
     9007, // TiDB: a write conflict
 ];
+
+/// Error number of a deadlock, or of a conflict that Galera has found.
+const CONFLICT: u16 = 1213;
 
 /// Error number of a row whose key exists.
 const DUPLICATE: u16 = 1062;

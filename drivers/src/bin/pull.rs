@@ -15,6 +15,8 @@ use oci_client::client::{Certificate, CertificateEncoding, ClientConfig, ClientP
 use oci_client::errors::{DigestError, OciDistributionError as Error, OciErrorCode};
 use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, Reference, RegistryOperation, manifest};
+use reqwest::Url;
+use reqwest::header::WWW_AUTHENTICATE;
 
 const DAMAGED: u8 = 65;
 const MISSING: u8 = 66;
@@ -27,6 +29,9 @@ const MANIFESTS: [&str; 4] = [
     manifest::IMAGE_MANIFEST_LIST_MEDIA_TYPE,
     manifest::IMAGE_MANIFEST_MEDIA_TYPE,
 ];
+
+/// The error says why there is no login, and never quotes Docker's file or a helper.
+type Login = Result<RegistryAuth, String>;
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
@@ -54,23 +59,31 @@ async fn run(words: &[String]) -> Result<(), (u8, String)> {
     if let [digest] = digest {
         image = image.clone_with_digest(digest.clone());
     }
-    let login = login(image.registry());
-    // A public image needs no login, so a broken one matters only after a refusal.
-    let auth = login.clone().unwrap_or(RegistryAuth::Anonymous);
-    let printed = print(&image, kind == "blob", &auth).await;
+    let mut login = login(image.registry());
+    let printed = print(&image, kind == "blob", &mut login).await;
     printed.map_err(|error| explain(&error, image.registry(), login.err()))
 }
 
-async fn print(image: &Reference, is_blob: bool, auth: &RegistryAuth) -> Result<(), Error> {
-    let client = match connect(image, auth, ClientProtocol::Https).await {
+async fn print(image: &Reference, is_blob: bool, login: &mut Login) -> Result<(), Error> {
+    let (protocol, services) = match token_services(image, "https").await {
         // Like Docker, allow plain HTTP on this machine. rustls takes such an answer for a corrupt message.
         Err(error)
             if is_loopback(image.registry()) && cause(&error).contains("corrupt message") =>
         {
-            connect(image, auth, ClientProtocol::Http).await?
+            (ClientProtocol::Http, token_services(image, "http").await?)
         }
-        client => client?,
+        services => (ClientProtocol::Https, services?),
     };
+    if let Some(service) = services.iter().find(|it| !is_trusted(it, image, &protocol)) {
+        let origin = service.origin().ascii_serialization();
+        *login = Err(format!(
+            "its token service {origin} is in another domain or lacks TLS, so only `docker pull` sends a login there"
+        ));
+    }
+
+    // A public image needs no login, so a broken one matters only after a refusal.
+    let auth = login.as_ref().unwrap_or(&RegistryAuth::Anonymous);
+    let client = connect(image, auth, protocol).await?;
     let mut output = std::io::stdout();
     if is_blob {
         let mut blob = client
@@ -83,6 +96,40 @@ async fn print(image: &Reference, is_blob: bool, auth: &RegistryAuth) -> Result<
         output.write_all(&client.pull_manifest_raw(image, auth, &MANIFESTS).await?.0)?;
     }
     Ok(output.flush()?)
+}
+
+/// Returns the addresses at which the registry wants its clients to exchange their login for a token.
+async fn token_services(image: &Reference, scheme: &str) -> Result<Vec<Url>, Error> {
+    let authorities = authorities(image.registry()).into_iter();
+    let authorities = authorities.flat_map(|it| reqwest::Certificate::from_pem(&it.data));
+    let client = reqwest::Client::builder().tls_certs_merge(authorities);
+
+    let url = format!("{scheme}://{}/v2/", image.resolve_registry());
+    let reply = client.timeout(PATIENCE).build()?.get(url).send().await?;
+
+    // Any URL of the challenge counts, however its `realm` is spelled.
+    let challenge = reply.headers().get(WWW_AUTHENTICATE);
+    let challenge = challenge.map_or(Ok(""), |header| header.to_str())?;
+    let urls = challenge.split('"').flat_map(Url::parse);
+    Ok(urls.filter(Url::has_host).collect())
+}
+
+/// Returns true if a token service may get the login. It must have TLS if the registry has, and be on the registry's host or in
+/// the domain above that host, as `auth.docker.io` and `gitlab.com` are.
+fn is_trusted(service: &Url, image: &Reference, protocol: &ClientProtocol) -> bool {
+    let host = image
+        .resolve_registry()
+        .split(':')
+        .next()
+        .unwrap_or_default();
+    let above = host
+        .split_once('.')
+        .filter(|(_, above)| above.contains('.'));
+    let domain = above.map_or(host, |(_, above)| above);
+
+    let is_in_domain = |name: &str| name == domain || name.ends_with(&format!(".{domain}"));
+    let is_near = service.host_str() == Some(host) || service.domain().is_some_and(is_in_domain);
+    is_near && (service.scheme() == "https" || *protocol == ClientProtocol::Http)
 }
 
 async fn connect(
@@ -128,8 +175,8 @@ fn authorities(registry: &str) -> Vec<Certificate> {
     .collect()
 }
 
-/// Finds the user's login. The error says why there is none, and never quotes the file or a helper.
-fn login(registry: &str) -> Result<RegistryAuth, String> {
+/// Finds the user's login.
+fn login(registry: &str) -> Login {
     // Credential helpers know Docker Hub by this name.
     let server = if registry == "docker.io" {
         "https://index.docker.io/v1/"
@@ -175,7 +222,13 @@ fn explain(error: &Error, registry: &str, no_login: Option<String>) -> (u8, Stri
             format!("neither Docker, Podman nor {registry} has it: check its name and tag"),
         )
     };
-    let cause = cause(error);
+    // A registry redirects to a signed URL of its storage, and the text of the storage's error may repeat the signature.
+    let cause = match error {
+        Error::ServerError { code, .. } => format!("status {code}"),
+        Error::RegistryError { envelope, .. } => envelope.to_string(),
+        _ => cause(error),
+    };
+    let cause = cause.split('?').next().unwrap_or_default();
     let damaged = || {
         (
             DAMAGED,
@@ -217,5 +270,26 @@ fn explain(error: &Error, registry: &str, no_login: Option<String>) -> (u8, Stri
             )
         }
         _ => failed(),
+    }
+}
+
+#[test]
+fn a_token_service_needs_tls_and_the_domain_of_its_registry() {
+    for (image, service, expected) in [
+        ("postgres", "https://auth.docker.io/token", true),
+        (
+            "registry.gitlab.com/db",
+            "https://gitlab.com/jwt/auth",
+            true,
+        ),
+        ("ghcr.io/db", "https://ghcr.io/token", true),
+        ("ghcr.io/db", "http://ghcr.io/token", false),
+        ("ghcr.io/db", "https://other.io/token", false),
+        ("registry.example.com/db", "https://notexample.com/", false),
+        ("127.0.0.1:5000/db", "https://128.0.0.1/", false),
+    ] {
+        let url = service.parse().unwrap();
+        let found = is_trusted(&url, &image.parse().unwrap(), &ClientProtocol::Https);
+        assert_eq!(found, expected, "{service}");
     }
 }
