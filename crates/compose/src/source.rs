@@ -1,12 +1,10 @@
 //! Reads the text of a file, and names places in it.
 
-use std::fs::File;
-use std::io::Read as _;
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
-use std::{fmt, path};
+use std::{fmt, io, path};
 
-/// Largest file, and longest value after its variables are replaced.
+/// Longest value after its variables are replaced.
 pub const MAX_BYTES: usize = 1 << 20;
 
 /// Reason why a project cannot be read, as one sentence.
@@ -59,17 +57,11 @@ impl fmt::Display for Place {
 
 /// Returns the text of a file, with LF at the end of each line.
 pub fn text(path: &Path) -> Result<String> {
-    let (file, mut bytes) = (path.display(), Vec::new());
-    File::open(path)
-        .and_then(|open| open.take(MAX_BYTES as u64 + 1).read_to_end(&mut bytes))
-        .map_err(|error| Error::Missing(format!("cannot read {file}: {error}")))?;
-    if bytes.len() > MAX_BYTES {
-        return Err(Error::Wrong(format!(
-            "{file} is too large: the limit is 1 MiB"
-        )));
-    }
-    let text = text_file::from_reader(&bytes[..])
-        .map_err(|error| Error::Wrong(format!("{file} is {error}")))?;
+    let file = path.display();
+    let text = text_file::read_at_most(path, 1).map_err(|error| match error.kind() {
+        io::ErrorKind::InvalidData => Error::Wrong(format!("{file} is {error}")),
+        _ => Error::Missing(format!("cannot read {file}: {error}")),
+    })?;
     let mut text = text.replace('\r', "\n");
     if !text.ends_with('\n') {
         text.push('\n');

@@ -8,6 +8,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 
 use crate::compression::decompress;
 use crate::digest::Hashed;
@@ -70,6 +71,18 @@ impl Origin<'_> {
             false => Ok(Origin::Registry(reference)),
         }
     }
+
+    /// Returns a reference to `latest` that nobody has looked up since a time. Compose too pulls only that tag again.
+    fn to_look_up(&self, note: &Path, since: SystemTime) -> Option<&str> {
+        let Origin::Registry(reference) = *self else {
+            return None;
+        };
+        let name = reference.rsplit('/').next()?;
+        let is_latest = name.split_once(':').is_none_or(|(_, tag)| tag == "latest");
+
+        let looked_up = fs::metadata(note).and_then(|note| note.modified()).ok();
+        (is_latest && looked_up < Some(since)).then_some(reference)
+    }
 }
 
 fn unreadable(error: io::Error) -> Error {
@@ -79,11 +92,12 @@ fn unreadable(error: io::Error) -> Error {
 }
 
 impl Cache {
-    /// Returns an image, and fetches it first if the cache lacks it.
+    /// Returns an image, and fetches it first if the cache lacks it, or if its tag is `latest` and has moved. A lookup of
+    /// that tag holds if it is newer than `since`.
     ///
     /// # Errors
     /// See [`Error`]. The cache then keeps only the layers that were pulled completely.
-    pub fn get(&self, name: &Name, host: &dyn Host) -> Result<Image> {
+    pub fn get(&self, name: &Name, since: SystemTime, host: &dyn Host) -> Result<Image> {
         let origin = Origin::of(name)?;
         // A pulled image keeps its note, because its registry may be out of reach, or its tag may have moved.
         let note = match origin {
@@ -96,12 +110,23 @@ impl Cache {
             image.root = self.0.join(&image.root);
             image.root.is_dir().then_some(image)
         };
-        if let Some(image) = known() {
+        if let Some(image) = known().filter(|_| origin.to_look_up(&note, since).is_none()) {
             return Ok(image);
         }
         let _lock = self.lock(host).map_err(Error::cache)?;
         if let Some(image) = known() {
-            return Ok(image);
+            let Some(reference) = origin.to_look_up(&note, since) else {
+                return Ok(image);
+            };
+
+            let current = source::current_digest(reference, host);
+            if current.is_err() {
+                host.say("its registry does not deliver it, so the cached image is used");
+            }
+            if current.is_err() || current.ok() == image.digest {
+                let noted = File::open(&note).and_then(|it| it.set_modified(SystemTime::now()));
+                return noted.map(|()| image).map_err(Error::cache);
+            }
         }
         let scratch = self.0.join("scratch");
         let clear = || host.as_root(&|| unpack::remove(&scratch).map_err(Error::cache));

@@ -146,6 +146,15 @@ fn follow(
     Ok(packed)
 }
 
+/// Returns the digest for which a reference stands in its registry now.
+pub(crate) fn current_digest(reference: &str, host: &dyn Host) -> Result<Digest> {
+    read_from(host.puller()?.args([reference, "manifest"]), |output| {
+        let mut input = Hashed::new(output.take(manifest::LARGEST));
+        io::copy(&mut input, &mut io::sink()).map_err(Error::damaged)?;
+        Ok(input.digest())
+    })
+}
+
 /// Pulls the parts of an image that the directory `blobs` lacks. Each moves there from `scratch` once it is verified.
 pub(crate) fn registry(
     reference: &str,

@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::SystemTime;
 
 use images::{Cache, Digest, Error, Host, Image, Name, Result};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
@@ -23,8 +24,12 @@ struct Place(tempfile::TempDir);
 impl Host for Place {
     fn say(&self, _: &str) {}
 
+    /// The registry has the blobs of the layout. Each tag stands for the manifest in the file `tagged`.
     fn puller(&self) -> Result<Command> {
-        unreachable!("these tests have no registry")
+        let script = r#"echo "$0" >>pulls; if [ "$2" ]; then cat "layout/blobs/sha256/${2#*:}"; else cat tagged; fi"#;
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script]).current_dir(self.0.path());
+        Ok(shell)
     }
 
     fn as_root(&self, work: &dyn Fn() -> Result<()>) -> Result<()> {
@@ -88,7 +93,8 @@ impl Place {
             json!({"manifests": manifests}).to_string(),
         )
         .unwrap();
-        let image = Cache(self.path("cache")).get(&Name::new(name, self.0.path()), self);
+        let image =
+            Cache(self.path("cache")).get(&Name::new(name, self.0.path()), SystemTime::now(), self);
         if image.is_err() {
             assert_eq!(files(&self.path("cache")), "blobs lock= names roots");
         }
@@ -309,6 +315,36 @@ fn an_image_that_the_first_release_pulled_needs_no_registry() {
     .unwrap();
 
     let name = Name::new("db.invalid/db:1", place.0.path());
-    let image = Cache(place.path("cache")).get(&name, &place).unwrap();
+    let image = Cache(place.path("cache"))
+        .get(&name, SystemTime::now(), &place)
+        .unwrap();
     assert_eq!(image.config.cmd, ["db"]);
+    assert!(!place.path("pulls").exists());
+}
+
+#[test]
+fn only_the_tag_latest_is_looked_up_again() {
+    for (name, in_the_end) in [("db", "new"), ("db:latest", "new"), ("db:1", "old")] {
+        let place = Place::new();
+        let name = Name::Reference(format!("registry.invalid:5000/{name}"));
+        let version = || {
+            let image = Cache(place.path("cache"))
+                .get(&name, SystemTime::now(), &place)
+                .unwrap();
+            fs::read_to_string(image.root.join("version")).unwrap()
+        };
+
+        for pushed in ["old", "new"] {
+            let layers = [layer(&[(Regular, "version", pushed)])];
+            let manifest = place.manifest(HERE, &layers, <[u8]>::to_vec);
+            let blob = manifest["digest"].as_str().unwrap().replace(':', "/");
+            fs::copy(place.path("layout/blobs").join(blob), place.path("tagged")).unwrap();
+            version();
+        }
+        assert_eq!(version(), in_the_end);
+
+        // The registry is down.
+        fs::remove_file(place.path("tagged")).unwrap();
+        assert_eq!(version(), in_the_end);
+    }
 }

@@ -365,16 +365,24 @@ pub fn copy_masked(from: &Path, to: &Path) -> io::Result<()> {
 ///
 /// # Errors
 /// - Exit code 66 if the file is missing.
-/// - Exit code 65 if the file does not have the expected content.
+/// - Exit code 65 if the file does not have the expected content, or has a newer format.
 pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T, Error> {
+    let read = parse_json(path, text_file::read(path));
+    read.map_err(|error| Format::check(path).err().unwrap_or(error))
+}
+
+/// Does the same with the result of reading the file's text.
+///
+/// # Errors
+/// As for [`read_json`].
+pub fn parse_json<T: DeserializeOwned>(path: &Path, text: io::Result<String>) -> Result<T, Error> {
     let damaged = |error: &dyn std::fmt::Display| {
         Error::new(
             exit::DAMAGED,
             format!("{} is damaged: {error}", path.display()),
         )
     };
-    // People edit service levels with programs that save them in UTF-16 or with a byte order mark.
-    let text = text_file::read(path).map_err(|error| match error.kind() {
+    let text = text.map_err(|error| match error.kind() {
         io::ErrorKind::InvalidData => damaged(&error),
         _ => missing(path, &error),
     })?;

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
+use crate::Format;
 use crate::result::account;
 use crate::run::{build, calls, copies, crash_states, inspection, logs, masks, seen, stacks};
 use crate::series::campaign;
@@ -25,7 +26,7 @@ pub const HARNESS_LOG: &str = "harness.log";
 pub const PRUNABLE: &str = ".prunable";
 
 /// Names of the plain files of a run. A finding has copies of them.
-const RUN_FILES: &[&str] = &[
+pub(crate) const RUN_FILES: &[&str] = &[
     crate::PLAN,
     crate::HISTORY,
     crate::INJECTIONS,
@@ -104,7 +105,7 @@ impl Kind {
                 r#"<metaname="color-scheme"content="lightdark"><linkrel="icon"href="data:,">"#
             )),
             Kind::Findings => has_format_and(path, "findings"),
-            Kind::Coverage => has_format_and(path, "programs"),
+            Kind::Coverage => has_format_and(path, "programs") && Format::check(path).is_ok(),
             Kind::Finding => start.starts_with(r#"{"format":"#) && start.contains(r#","finding":"#),
             Kind::Schedule => start.starts_with("#Thefaultsof"),
             Kind::RecallTable => start.starts_with('`') && start.contains("`ordealrecall--"),
@@ -120,8 +121,11 @@ impl Kind {
     /// Checks that Ordeal may write a file of this kind to the path. `flag` is the flag that chooses another place.
     ///
     /// # Errors
-    /// Exit code 73 if the user has a file there.
+    /// Exit code 73 if the user has a file there, and 65 if a later release has written the file.
     pub fn check(self, path: &Path, flag: &str) -> Result<(), Error> {
+        if matches!(self, Kind::Findings | Kind::Finding) {
+            Format::check(path)?;
+        }
         if self.may_replace(path) {
             return Ok(());
         }

@@ -22,6 +22,21 @@ pub fn read(path: &Path) -> io::Result<String> {
     from_reader(File::open(path)?)
 }
 
+/// Does what [`read`] does for a file of at most so many MiB. The limit also holds for a pipe or a device.
+///
+/// # Errors
+/// As for [`read`]. A larger file counts as no text.
+pub fn read_at_most(path: &Path, most_mib: u64) -> io::Result<String> {
+    let mut input = File::open(path)?.take((most_mib << 20) + 1);
+    let text = from_reader(&mut input);
+
+    if input.limit() == 0 {
+        let problem = format!("larger than the limit of {most_mib} MiB; check the file's name");
+        return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
+    }
+    text
+}
+
 /// Does what [`read`] does for an open file, or for its bytes.
 ///
 /// # Errors
@@ -54,6 +69,12 @@ mod tests {
         for bytes in [SAVED.as_bytes(), &little, &big] {
             assert_eq!(from_reader(bytes).unwrap(), "name = \"é\"\n");
         }
+    }
+
+    #[test]
+    fn an_endless_file_is_refused_at_the_limit() {
+        let error = read_at_most(Path::new("/dev/zero"), 1).unwrap_err();
+        assert!(error.to_string().contains("limit of 1 MiB"), "{error}");
     }
 
     #[test]

@@ -15,6 +15,7 @@ use records::result::verdict::{NO_HISTORY, VerdictFile, judged_and_deleted};
 /// # Errors
 /// The folder is not a run folder, or one of its files is damaged.
 pub fn check(folder: &Path, budget: u32) -> Result<RunVerdict, Error> {
+    records::Format::check_directory(folder)?;
     if let Some(file) = judged_and_deleted(folder) {
         print_line!(
             "{}: the verdict is unchanged. {}, so it cannot be checked again",

@@ -54,7 +54,7 @@ pub fn main(system_files: build::Carried) -> ExitCode {
 
     // The message about a wrong flag quotes that flag.
     let texts = Vec::from_iter(words.iter().map(|word| word.to_string_lossy().into_owned()));
-    secrets::add(secrets::credentials_in(&texts), []);
+    secrets::add_credentials(secrets::credentials_in(&texts));
 
     let outputs = Outputs::named_in(args::crash::own_words(&words));
     let command = args::read(words.into_iter()).inspect(|_| outputs.begin());

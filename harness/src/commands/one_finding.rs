@@ -1,5 +1,7 @@
 //! Follow-ups on a single finding as a source of runs. `shrink` and `--replay FINDING` are this.
 
+use std::path::PathBuf;
+
 use crate::run::options::RunOptions;
 use crate::run::progress::Progress;
 use crate::scheduler::Outcome;
@@ -22,6 +24,8 @@ pub struct OneFinding {
     pub retention: Option<Retention>,
     /// The build that earlier experiments have tested, until a run shows whether it is still the same.
     pub earlier_build: Option<Build>,
+    /// The directories of its runs, also of those that were cut short.
+    pub runs: Vec<PathBuf>,
     has_started: bool,
     options: RunOptions,
 }
@@ -41,6 +45,7 @@ impl OneFinding {
             budget: None,
             retention: None,
             earlier_build: None,
+            runs: Vec::new(),
             has_started: false,
             options,
         }
@@ -80,6 +85,7 @@ impl Source for OneFinding {
         mut record: Record,
         outcome: &Outcome,
     ) -> Result<Option<()>, Error> {
+        self.runs.push(outcome.folder.clone());
         if !series::is_final(&record, outcome) {
             return Ok(None);
         }

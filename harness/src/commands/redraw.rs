@@ -26,6 +26,7 @@ pub fn history(folder: &Path) -> Result<History, Error> {
 /// # Errors
 /// A file is missing (exit code 66) or damaged (65), or the report cannot be written (73).
 pub fn redraw(folder: &Path) -> Result<(), Error> {
+    records::Format::check_directory(folder)?;
     let verdict_path = folder.join(records::VERDICT);
     if !verdict_path.is_file() {
         let text = format!(

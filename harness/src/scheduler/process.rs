@@ -10,6 +10,7 @@ use std::net::SocketAddr;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::time::SystemTime;
 
 use nix::sys::memfd::{MFdFlags, memfd_create};
 use sandbox::isolation::Wanted;
@@ -29,6 +30,7 @@ use cluster::os::environment::Variables;
 use console::exit::{self, Error, RunVerdict};
 use console::program;
 use console::secrets::placeholders;
+use databases::file::images;
 use records::plan::Plan;
 use records::run::seen::Earlier;
 use verdict::checks::slo::Slo;
@@ -63,6 +65,8 @@ struct Handed {
     /// Path of the standard input of `ordeal crash`.
     input: Option<PathBuf>,
     is_verbose: bool,
+    /// The time from which a lookup of an image's tag holds.
+    began: SystemTime,
     /// Name of this program in advice and in commands.
     program: String,
 }
@@ -98,6 +102,7 @@ pub fn start(
         tests_every_kind: options.program.tests_every_kind,
         input: options.program.input.path(),
         is_verbose: debug_log::is_on(),
+        began: *images::BEGAN.get_or_init(SystemTime::now),
         program: program::name().into(),
     };
     let start = || -> io::Result<Process> {
@@ -129,6 +134,7 @@ pub fn execute() -> Result<RunVerdict, Error> {
         Error::new(exit::USAGE, text)
     })?;
     program::inherit_name(handed.program);
+    images::BEGAN.get_or_init(|| handed.began);
     placeholders::with_current(|placeholders| placeholders.adopt(handed.credentials));
     if handed.is_verbose {
         debug_log::start();

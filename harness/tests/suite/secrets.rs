@@ -191,3 +191,46 @@ fn a_refusal_quotes_no_credential() {
 
     assert!(!(said + &content(&suite.path("junit.xml"))).contains("maple"));
 }
+
+#[test]
+#[ignore = "a live run"]
+fn live_inherited_and_short_passwords_and_names_of_files_are_masked() {
+    let suite = Suite::new("", &[]);
+    suite.script("load", r#"echo 1 >"session-$TOKEN"; echo 1"#);
+    suite.script(
+        "verify",
+        r#"[ ! -s "$ORDEAL_OUTPUT" ] || [ -s session-* ] || { echo "lost as admin/$DB_PASSWORD, $JAVA_TOOL_OPTIONS"; exit 1; }"#,
+    );
+
+    let flags = "crash --seed 1 --junit junit.xml --artifacts out --env TOKEN=Cedar4711 --env DB_PASSWORD=x7#Qz --check ./verify -- ./load";
+    let mut command = runner::command(&suite.path(""), flags);
+    command.env(
+        "JAVA_TOOL_OPTIONS",
+        "-Xmx1g -Dhttps.proxyPassword=MapleRiver",
+    );
+    runner::finish(&mut command).expect(1, &["admin/*****, -Xmx1g"]);
+    suite.harness("report results/latest", 0, &[]);
+
+    let published = content(&suite.path("out"))
+        + &content(&suite.path("junit.xml"))
+        + &suite.read("report.html");
+    for secret in ["Cedar", "x7#Qz", "MapleRiver"] {
+        assert!(!published.contains(secret), "{secret} is published");
+    }
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_shrink_that_runs_out_of_time_leaves_no_password_of_the_system_file() {
+    let suite = Suite::new(
+        "environment.DB_PASSWORD = 'maple-river'",
+        &[("parallel_driver_write", ""), ("finally_verify", "exit 1")],
+    );
+    suite.script("server", r#"echo "login $DB_PASSWORD"; exec sleep 600"#);
+    suite.run(CALM, 1, &[]);
+
+    let shrink = "shrink results/latest --budget 10s --out small";
+    runner::finish(&mut runner::command(&suite.path(""), shrink));
+    let published = content(&suite.path("small"));
+    assert!(published.contains("login ***********") && !published.contains("maple"));
+}

@@ -73,10 +73,11 @@ pub(super) fn places_of(value: &str) -> Regex {
 pub fn is_credential(name: &str, value: &str) -> bool {
     static NAME: LazyLock<Regex> =
         LazyLock::new(|| expression(&format!(r"(?i){NAMES}|^-*(?:auth|pass|pwd?|licen[cs]e)$")));
-    // These names describe a credential, such as `password-file`, or only resemble one, such as `tokenizer`.
+    // These names describe a credential, such as `password-file`, or only resemble one, such as `tokenizer`. The token of an
+    // etcd cluster is its public name.
     static OTHER: LazyLock<Regex> = LazyLock::new(|| {
         expression(
-            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|(?:^-*|(?:max|min|num)[_-]?)tokens|tokens[_-]|secretar|-pass-|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
+            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|cluster.token|(?:^-*|(?:max|min|num)[_-]?)tokens|tokens[_-]|secretar|-pass-|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
         )
     });
     static SWITCH: LazyLock<Regex> = LazyLock::new(|| {
@@ -266,6 +267,11 @@ pub fn credentials_in(arguments: &[String]) -> Vec<String> {
         values.extend(own.map(String::from));
     }
     values
+}
+
+/// Returns the credentials in an environment variable or a setting.
+pub fn credentials_of(name: &str, value: &str) -> Vec<String> {
+    credentials_in(&[format!("{name}={value}")])
 }
 
 /// Returns the text with six asterisks in place of each credential. The result is only shown, so any word after a suspicious name goes.

@@ -25,18 +25,21 @@ const IDENTITIES: [&str; 9] = [
 ];
 
 /// Fields of JSON that quote a program. In any other, a single lowercase word is one of Ordeal's own, such as `leader`.
-const QUOTES: [&str; 16] = [
+const QUOTES: [&str; 19] = [
     "detail",
     "details",
     "error",
     "errors",
     "explanation",
+    "file",
     "lines",
     "log_end",
     "message",
     "output",
+    "path",
     "printed",
     "shown",
+    "subject",
     "summary",
     "text",
     "value",
@@ -173,7 +176,13 @@ impl Secrets {
 /// Returns true if a string below these fields may have come from a program.
 fn is_text(string: &[u8], fields: &[&[u8]]) -> bool {
     let is_among = |names: &[&str], field: &[u8]| names.iter().any(|name| name.as_bytes() == field);
-    if fields.iter().any(|field| is_among(&IDENTITIES, field)) {
+
+    // A crash state is among the circumstances of a failure, but only describes a program's calls.
+    let mut own = fields
+        .iter()
+        .rev()
+        .take_while(|field| **field != b"crash_state");
+    if own.any(|field| is_among(&IDENTITIES, field)) {
         return false;
     }
 

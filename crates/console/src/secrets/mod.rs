@@ -24,10 +24,13 @@ use regex::bytes::Regex;
 use crate::pattern;
 use stdx::sync::lock;
 
-pub use credentials::{credentials_in, is_credential, without_credentials};
+pub use credentials::{credentials_in, credentials_of, is_credential, without_credentials};
 
-/// Shorter values, such as `1` or `debug`, are ordinary words of any log. They are masked only in the place of a credential.
+/// Shorter values, such as `1` or `debug`, are ordinary words of any log. They are masked only in the place of a credential,
+/// unless they are known to be credentials.
 pub const SHORTEST: usize = 6;
+/// Shortest credential that is masked wherever it is a whole word.
+const SHORTEST_WORD: usize = 3;
 /// Shortest part of a secret that is masked beside the cut in a quote.
 const SHORTEST_PART: usize = 4;
 
@@ -42,6 +45,11 @@ pub fn current() -> Arc<Secrets> {
 /// Adds secrets and names to those of this process.
 pub fn add(values: impl IntoIterator<Item = String>, names: impl IntoIterator<Item = String>) {
     Arc::make_mut(&mut lock(&CURRENT)).add(values, names);
+}
+
+/// Adds secrets whose name or place says that they are credentials. Even the short ones are masked, as whole words.
+pub fn add_credentials(values: impl IntoIterator<Item = String>) {
+    Arc::make_mut(&mut lock(&CURRENT)).add_credentials(values);
 }
 
 /// Values that may be secrets, and the names that must stay although they contain one.
@@ -79,7 +87,19 @@ impl Secrets {
         }
 
         self.names
-            .extend(names.into_iter().filter(|name| name.len() >= SHORTEST));
+            .extend(names.into_iter().filter(|name| name.len() >= SHORTEST_WORD));
+    }
+
+    fn add_credentials(&mut self, values: impl IntoIterator<Item = String>) {
+        for value in values {
+            if (SHORTEST_WORD..SHORTEST).contains(&value.len()) && is_credential("password", &value)
+            {
+                self.values
+                    .entry(value.clone())
+                    .or_insert_with_key(|value| spellings::any_of(value));
+            }
+            self.add([value], []);
+        }
     }
 
     /// Returns true if the user has given a value that may be a secret.
@@ -92,7 +112,7 @@ impl Secrets {
         self.values.is_empty() && self.short_values.is_empty()
     }
 
-    /// Returns the values that are masked wherever they stand.
+    /// Returns the values that are masked wherever they stand, the short ones as whole words.
     pub fn values(&self) -> impl Iterator<Item = &str> {
         self.values.keys().map(String::as_str)
     }
@@ -131,10 +151,12 @@ impl Secrets {
     /// Returns the places of all secrets that are no part of a name. They may overlap.
     pub fn find(&self, text: &[u8]) -> Vec<Range<usize>> {
         let mut found = Vec::new();
-        for spellings in self.values.values() {
+        for (value, spellings) in &self.values {
             let mut start = 0;
             while let Some(secret) = spellings.find_at(text, start) {
-                found.push(secret.range());
+                if value.len() >= SHORTEST || is_whole_word(text, &secret.range()) {
+                    found.push(secret.range());
+                }
                 start = secret.start() + 1;
             }
         }
@@ -186,6 +208,15 @@ impl Secrets {
             })
         })
     }
+}
+
+/// Returns true if no letter or digit adjoins these bytes. That of an escape, such as `\n` or `%20`, does not count.
+fn is_whole_word(text: &[u8], word: &Range<usize>) -> bool {
+    let begins_word = match text[..word.start] {
+        [] | [.., b'\\', _] | [.., b'%', _, _] => true,
+        [.., last] => !last.is_ascii_alphanumeric(),
+    };
+    begins_word && !text.get(word.end).is_some_and(u8::is_ascii_alphanumeric)
 }
 
 /// Returns true if a secret is a part of the name of a command, a flag, a finding or a report, or of a name in a known entry.

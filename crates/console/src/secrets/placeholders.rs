@@ -26,10 +26,8 @@ pub fn with_current<T>(work: impl FnOnce(&mut Placeholders) -> T) -> T {
     let mut current = lock(&CURRENT);
     let result = work(&mut current);
 
-    super::add(
-        current.values.values().cloned(),
-        current.values.keys().cloned(),
-    );
+    super::add_credentials(current.values.values().cloned());
+    super::add([], current.values.keys().cloned());
     result
 }
 

@@ -148,3 +148,25 @@ fn a_secret_and_its_mask_have_the_same_filler() {
         "0, 0 and ********"
     );
 }
+
+#[test]
+fn a_short_credential_is_masked_as_a_whole_word() {
+    let mut secrets = secrets(&[], &["etcd"]);
+    secrets.add_credentials(["x7#Qz", "oak", "etcd", "no", "none"].map(String::from));
+
+    assert_eq!(
+        secrets.masked(r"admin/x7#Qz, x7%23Qz\noak%20oak; no oaks or cloak, none for etcd"),
+        r"admin/*****, *******\n***%20***; no oaks or cloak, none for etcd"
+    );
+}
+
+#[test]
+fn the_files_of_a_crash_state_are_masked_among_the_circumstances() {
+    let verdict = r#"{"circumstances": {"system": "§-1", "crash_state": {"step": {"path": "¶"}}}}"#;
+    let verdict = verdict.replace('§', "cedars");
+
+    assert_eq!(
+        masked_file("cedars", "verdict.json", &verdict.replace('¶', "cedars")),
+        verdict.replace('¶', "******")
+    );
+}

@@ -22,13 +22,14 @@ pub(super) fn hide(project: &Project) {
         // `${PWD}` and `${HOME}` begin the paths in messages and commands.
         let path = Path::new(&value);
         if !(path.is_absolute() && path.exists()) {
+            secrets::add_credentials(secrets::credentials_of(&name, &value));
             values.push(value);
         }
         names.push(name);
     }
 
     for (_, service) in &project.services {
-        values.extend(credentials_of(service));
+        secrets::add_credentials(credentials_of(service));
         names.extend([service.name.clone(), service.image.clone()]);
     }
     secrets::add(values, names);
@@ -37,7 +38,7 @@ pub(super) fn hide(project: &Project) {
 fn credentials_of(service: &Service) -> Vec<String> {
     let mut values = Vec::new();
     for (name, value) in &service.environment {
-        values.extend(credentials_in(&[format!("{name}={value}")]));
+        values.extend(secrets::credentials_of(name, value));
     }
     for command in service.entrypoint.iter().chain(&service.command) {
         values.extend(credentials_in(command));

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::SystemTime;
 
 use images::{Cache, Host, Image, Name};
 use sandbox::isolation::{self, Wanted, ids};
@@ -13,6 +14,9 @@ use super::driver;
 use console::exit::{self, Error};
 use console::stdout;
 use stdx::sync::lock;
+
+/// The time from which a lookup of `latest` holds. The process of a run takes it from the command that has planned the run.
+pub static BEGAN: OnceLock<SystemTime> = OnceLock::new();
 
 /// Returns an image. The first call for a name may fetch it, so it must come before the sandbox, which has no network.
 ///
@@ -39,7 +43,8 @@ pub fn get(name: &Name) -> Result<Arc<Image>, Error> {
         ids::own().0,
         alone.map_or("", |_| "-alone")
     );
-    let image = Cache(home.unwrap_or_else(usual).join(own)).get(name, &Terminal(name));
+    let since = *BEGAN.get_or_init(SystemTime::now);
+    let image = Cache(home.unwrap_or_else(usual).join(own)).get(name, since, &Terminal(name));
     let image = image.map_err(|error| {
         let (code, problem) = match error {
             images::Error::Missing(problem) => (exit::MISSING, problem),

@@ -12,6 +12,7 @@ mod compose_secrets;
 mod config;
 mod containers;
 pub mod crash;
+pub mod credentials;
 mod discovery;
 mod driver;
 mod flags;
@@ -138,7 +139,11 @@ pub fn outdated_copy(system: &str, run: &Path) -> Option<PathBuf> {
     let path = path_in(system).map(Path::to_owned).or_else(of_ordeal);
     let config = reader::read(path.as_ref()?, None).ok()?;
     copies(&path?, &config, run).find_map(|(file, copy)| {
-        (std::fs::read(file).ok()? != std::fs::read(&copy).ok()?).then_some(copy)
+        // The copy in a finding is masked.
+        let today = std::fs::read(file).ok()?;
+        let copied = std::fs::read(&copy).ok()?;
+        let masked = console::secrets::current().masked_file(&copy, &today);
+        (copied != today && copied != *masked).then_some(copy)
     })
 }
 
@@ -180,6 +185,9 @@ pub fn load(name: &str, path: &Path) -> Result<Arc<dyn Database>, Error> {
     let mut loaded = lock(&LOADED);
     if let Some(known) = loaded.get(name) {
         return Ok(known.clone());
+    }
+    if is_file(name) {
+        credentials::hide(path);
     }
     let described = Described::new(name, path, reader::read(path, variants::split(name).1)?);
     loaded.insert(name.to_owned(), described.clone());

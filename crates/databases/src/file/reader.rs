@@ -17,7 +17,7 @@ use console::exit::{self, Error};
 const FORMAT: u32 = 1;
 
 /// Largest file that is read, in bytes.
-const MAX_BYTES: u64 = 1 << 20;
+const MAX_MIB: u64 = 1;
 
 /// Mistake, with its position in the text.
 type Wrong = (usize, String);
@@ -112,12 +112,7 @@ fn text_of(path: &Path) -> Result<String, Error> {
         let text = format!("cannot read the system file {file}: {error}");
         Error::new(exit::MISSING, text)
     };
-    let size = std::fs::metadata(path).map_err(missing)?.len();
-    if size > MAX_BYTES {
-        let text = format!("{file} has {size} bytes: a system file has at most 1 MiB");
-        return Err(Error::new(exit::DAMAGED, text));
-    }
-    text_file::read(path).map_err(|error| match error.kind() {
+    text_file::read_at_most(path, MAX_MIB).map_err(|error| match error.kind() {
         std::io::ErrorKind::InvalidData => Error::new(exit::DAMAGED, format!("{file} is {error}")),
         _ => missing(error),
     })

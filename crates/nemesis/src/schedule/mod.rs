@@ -23,6 +23,9 @@ use records::run::injection::Injection;
 
 pub use named::{NAMED, Named, find, names};
 
+/// Size of the largest schedule. That is room for [`MOST`] faults.
+const MOST_MIB: u64 = 16;
+
 /// Most faults of a schedule. Each one waits for its time from the beginning of the run.
 const MOST: usize = 100_000;
 
@@ -54,7 +57,7 @@ pub fn read(
         };
         return schedule.faults(view, time, scale).map_err(problem);
     }
-    let text = text_file::read(path).map_err(|error| {
+    let text = text_file::read_at_most(path, MOST_MIB).map_err(|error| {
         let code = match error.kind() {
             std::io::ErrorKind::InvalidData => exit::DAMAGED,
             _ => exit::MISSING,

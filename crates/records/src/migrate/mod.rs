@@ -15,21 +15,17 @@ mod verdict;
 
 use std::path::Path;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Result, Value, json};
 
 use crate::Format;
+use crate::format::Header;
 use crate::run::injection::Injection;
 use crate::series::campaign::{Description, FINDING};
 
 /// Converts the content of one kind of file. The path is the directory of the file, whose other files may complete it.
 type Step = fn(&mut Value, &Path) -> Result<()>;
-
-#[derive(Deserialize)]
-struct Header {
-    format: Option<u64>,
-}
 
 /// Returns the text of a JSON file in today's format. The name of the file says what it contains.
 ///

@@ -66,7 +66,7 @@ pub fn restore(run: &Path) -> bool {
             values.push(spelling);
         }
     }
-    secrets::add(values, []);
+    secrets::add_credentials(values);
     true
 }
 

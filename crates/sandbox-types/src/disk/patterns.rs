@@ -7,9 +7,11 @@ const HASH_DIGITS: usize = 16;
 /// Number of random letters that `mkstemp(3)` puts at the end of a name.
 const TEMPORARY_LETTERS: usize = 6;
 
-/// Returns a glob pattern that matches the path, and those that differ only in numbers and random letters.
+/// Returns a glob pattern that matches the path, and those that differ only in numbers, random letters and secrets.
 pub fn pattern(path: &Path) -> String {
-    let text = path.to_string_lossy();
+    // Secrets go first, because no mask would find one that has lost its digits.
+    let path = path.to_string_lossy();
+    let text = console::secrets::current().replaced(&path, "*");
     let mut names = Vec::from_iter(text.split('/'));
 
     // Stores of hashed files spread them over directories such as `ab/cd`.

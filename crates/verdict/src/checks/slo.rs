@@ -34,7 +34,7 @@ pub struct Slo {
 /// The file is missing: exit code 66. It is not JSON of this form, has no limit at all, or has a
 /// limit that is not a positive number: exit code 65.
 pub fn read(path: &Path) -> Result<Slo, Error> {
-    let slo: Slo = records::read_json(path)?;
+    let slo: Slo = records::parse_json(path, text_file::read_at_most(path, 1))?;
     let limits = slo.limits();
     let damaged = |what: &str| {
         let message = format!(

@@ -27,8 +27,8 @@ pub(super) fn conceal(target: &mut Target) -> Result<(), Error> {
 
     // The name of a setting may be harmless, although the system file uses the setting as a password.
     let file = databases::file::path_in(&target.system);
-    let text = file.and_then(|file| text_file::read(file).ok());
-    let used = credentials_of_file(&text.unwrap_or_default());
+    let used = file.map(databases::file::credentials::in_file);
+    let used = used.unwrap_or_default().concat();
     for (name, value) in &mut target.settings {
         if used.contains(&format!("{{setting.{name}}}")) {
             *value = placeholders::with_current(|all| all.conceal_value(name, value));
@@ -37,32 +37,6 @@ pub(super) fn conceal(target: &mut Target) -> Result<(), Error> {
 
     target.conceal_credentials();
     Ok(())
-}
-
-/// Returns the texts that a system file has in the places of credentials.
-fn credentials_of_file(text: &str) -> String {
-    let file = toml::from_str(text).map(toml::Value::Table);
-    file.map(|file| credentials_of_field("", &file))
-        .unwrap_or_default()
-}
-
-fn credentials_of_field(name: &str, value: &toml::Value) -> String {
-    match value {
-        toml::Value::String(text) => secrets::credentials_in(&[format!("{name}={text}")]).concat(),
-        toml::Value::Array(items) => {
-            let words = items
-                .iter()
-                .filter_map(toml::Value::as_str)
-                .map(String::from);
-            let inner = items.iter().map(|item| credentials_of_field(name, item));
-            secrets::credentials_in(&Vec::from_iter(words)).concat() + &String::from_iter(inner)
-        }
-        toml::Value::Table(fields) => {
-            let fields = fields.iter();
-            String::from_iter(fields.map(|(name, value)| credentials_of_field(name, value)))
-        }
-        _ => String::new(),
-    }
 }
 
 /// Returns labels without their credentials, such as the token in the URL of a repository.
@@ -131,20 +105,4 @@ pub(super) fn check_compose(earlier: &Target, system: &dyn Database) -> Result<(
         ))),
         None => Ok(()),
     }
-}
-
-#[test]
-fn a_setting_is_a_credential_where_the_system_file_uses_it_as_one() {
-    let file = r#"
-        node.command = ["db", "--password",
-          "{setting.a}","--token={setting.b}", "--sync={setting.c}"]
-        client.url = "db://app:{setting.d}@host"
-        client.secret_key = "{setting.e}"
-    "#;
-
-    let used = credentials_of_file(file);
-    let names = "abcde"
-        .chars()
-        .filter(|name| used.contains(&format!("{{setting.{name}}}")));
-    assert_eq!(String::from_iter(names), "abde");
 }

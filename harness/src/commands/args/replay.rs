@@ -33,6 +33,7 @@ pub(super) fn plan(
     variables: &Variables,
     sandbox: Wanted,
 ) -> Result<Planned, Error> {
+    records::Format::check_directory(directory)?;
     let known = args.ci.known.as_deref().map(Known::read).transpose()?;
     let state = FailedState::find(directory, &known.unwrap_or_default())?;
     let stored = stored_target(directory, state.as_ref())?;

@@ -308,9 +308,12 @@ impl Source {
         }
         let path = args.file.as_deref().unwrap_or(Path::new(""));
         let place = path.display().to_string();
-        let text = text_file::read(path).map_err(|error| {
-            let text = format!("cannot read the campaign {place}: {error}");
-            Error::new(exit::MISSING, text)
+        let text = text_file::read_at_most(path, 1).map_err(|error| {
+            let code = match error.kind() {
+                std::io::ErrorKind::InvalidData => exit::DAMAGED,
+                _ => exit::MISSING,
+            };
+            Error::new(code, format!("cannot read the campaign {place}: {error}"))
         })?;
         let name = path.file_stem().unwrap_or_default();
         let name = name.to_string_lossy().into_owned();

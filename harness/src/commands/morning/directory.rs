@@ -1,6 +1,6 @@
 //! The directory of a finding: its plan, a bug report, and a copy of its smallest run. It is made to be passed on.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
@@ -39,9 +39,9 @@ struct Stored<T> {
 /// Exit code 65 if the file is damaged or of another format.
 pub fn read(directory: &Path) -> Result<Option<Finding>, Error> {
     let path = directory.join(FINDING);
-    let Ok(metadata) = path.metadata() else {
+    if !path.exists() {
         return Ok(None);
-    };
+    }
 
     let damaged = |problem: &dyn std::fmt::Display| {
         let text = format!(
@@ -50,11 +50,8 @@ pub fn read(directory: &Path) -> Result<Option<Finding>, Error> {
         );
         Error::new(exit::DAMAGED, text)
     };
-    if metadata.len() > LARGEST_FILE_BYTES {
-        return Err(damaged(&"a finding has at most 32 MiB"));
-    }
-
-    let text = text_file::read(&path).map_err(|error| damaged(&error))?;
+    let text = text_file::read_at_most(&path, LARGEST_FILE_BYTES >> 20);
+    let text = text.map_err(|error| damaged(&error))?;
     let text = records::migrate::file(&path, text).map_err(|error| damaged(&error))?;
     let stored: Stored<Finding> = serde_json::from_str(&text).map_err(|error| damaged(&error))?;
     Ok(Some(stored.finding))
@@ -217,6 +214,22 @@ pub(super) fn copy_run(run: &Path, directory: &Path, twin: Option<&Path>) -> Res
         copy_scripts(&run.join(SCRIPTS), &directory.join(SCRIPTS))
     };
     copy().map_err(|error| cannot_write(directory, &error))
+}
+
+/// Replaces runs that lie within a finding by their masked copies, if the test has secrets.
+///
+/// # Errors
+/// Exit code 73 if a file cannot be written or deleted.
+pub fn mask_runs(runs: &[PathBuf]) -> Result<(), Error> {
+    let has_secrets = console::secrets::current().is_used();
+    for run in runs.iter().filter(|run| has_secrets && run.is_dir()) {
+        let masked = run.with_added_extension("masked");
+        copy_run(run, &masked, None)?;
+
+        let replaced = files::remove(run).and_then(|()| fs::rename(masked, run));
+        replaced.map_err(|error| cannot_write(run, &error))?;
+    }
+    Ok(())
 }
 
 fn copy_scripts(from: &Path, to: &Path) -> io::Result<()> {

@@ -21,8 +21,6 @@ use stdx::files;
 use verdict::failures::KeyPattern;
 use verdict::findings::{Finding, Summary, words};
 
-/// Version of the format of `findings.json`.
-const FORMAT: u32 = 1;
 /// Most earlier nights that the page compares.
 const EARLIER_NIGHTS: usize = 9;
 
@@ -105,8 +103,11 @@ impl Morning {
                 .map(|finding| entry(finding, summary)),
         );
         let list = self.out.join(campaign::FINDINGS);
-        records::write_json(&list, &json!({"format": FORMAT, "findings": findings}))
-            .map_err(|error| cannot_write(&list, &error))?;
+        records::write_json(
+            &list,
+            &json!({"format": records::Format::OF_LISTS, "findings": findings}),
+        )
+        .map_err(|error| cannot_write(&list, &error))?;
 
         self.write_coverage(summary)?;
 
@@ -199,6 +200,7 @@ impl Morning {
         }
 
         let directory = self.out.join(finding.directory());
+        records::Format::check_directory(&directory)?;
         let smallest = finding
             .examination
             .smallest()

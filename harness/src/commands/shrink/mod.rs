@@ -43,6 +43,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
         .map(Known::read)
         .transpose()?
         .unwrap_or_default();
+    records::Format::check_directory(&args.run)?;
     masks::restore(&args.run);
     let (mut night, original) = start(&args.run, &known)?;
 
@@ -100,6 +101,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
             directory::describe(finding, &out)?;
             text += &format!(" ({why_unfinished}: {next_command} does more replays)");
         }
+        directory::mask_runs(&source.runs)?;
         return Err(Error::new(exit::UNAVAILABLE, text));
     };
     if !is_finished {
@@ -111,6 +113,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     attach_state(&source.night, &args.run, &out)?;
     directory::describe(finding, &out)?;
     directory::attach_proof(finding, &out, &out)?;
+    directory::mask_runs(&source.runs)?;
     if let Some(run) = smallest.run.as_ref().map(|run| out.join(run))
         && run.exists()
     {

@@ -49,7 +49,7 @@ const OTHERS: [&str; 11] = [
 ];
 
 /// Returns those that the user has set. The commands run in another directory, so relative paths become absolute.
-pub(super) fn choosing_code(here: &Path) -> Vec<(OsString, OsString)> {
+pub fn choosing_code(here: &Path) -> Vec<(OsString, OsString)> {
     let mut variables = Vec::new();
 
     // Python finds the packages of `pip install --user` through `$HOME`, which the commands do not share with the user.

@@ -18,7 +18,7 @@
 mod answer;
 mod controls;
 mod dump;
-mod environment;
+pub(super) mod environment;
 mod errors;
 mod examination;
 mod failures;

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use crate::format::refuse_newer;
 use crate::{
     Format, cannot_write, check_writable, migrate, missing, missing_folders, remove_empty,
 };
@@ -437,7 +438,13 @@ fn read<T: DeserializeOwned>(path: &Path, text: &str) -> Result<(Vec<Recorded<T>
             }
             Err(_) if whole.trim().is_empty() => None,
             parsed => {
-                let mut line = parsed.map_err(|error| damaged(place(), error))?;
+                let mut line: Value = parsed.map_err(|error| damaged(place(), error))?;
+                let format = line["ended"]["format"].as_u64();
+                refuse_newer(
+                    path,
+                    format.or(line["memory"]["format"].as_u64()),
+                    Format::NUMBER,
+                )?;
                 migrate::journal_line(&mut line, directory)
                     .map_err(|error| damaged(place(), error))?;
                 Some(Line::<T>::deserialize(line).map_err(|error| damaged(place(), error))?)

@@ -7,14 +7,11 @@ use serde_json::{Value, json};
 use verdict::findings::Night;
 use verdict::findings::coverage::{Listing, Status};
 
-/// Version of the format.
-const FORMAT: u32 = 1;
-
 /// Returns the content of the file. `None` if the night did not try to measure.
 pub fn coverage_json(night: &Night) -> Option<Value> {
     night.measures_coverage().then(|| {
         let mut file = json!({
-            "format": FORMAT,
+            "format": records::Format::OF_LISTS,
             "not_measured": night.coverage.not_measured,
             "unmeasured_runs": night.unmeasured_runs(),
         });
