@@ -15,6 +15,7 @@ use std::time::Instant;
 
 use rustix::fs::{CWD, FileType, Mode, SeekFrom, mknodat, seek};
 use stdx::files;
+use stdx::sync::lock;
 
 use crate::attributes::{Attributes, set_modified};
 use crate::content::{Content, Source};
@@ -99,6 +100,19 @@ impl Workspace {
             crashed.after.position,
             Some(crashed.after.now_ns),
         );
+    }
+
+    /// Lets a new recording of the directories show the inode numbers that programs have seen for these files.
+    pub fn pass_on_inodes(&self, recorder: &Arc<Recorder>) {
+        let disk = recorder.of_disk(0);
+        let writer = disk.writer(Instant::now());
+        let shown = lock(&self.store.shown_inodes);
+
+        for (inode, file) in self.built.iter().flat_map(|built| &built.inodes) {
+            if let Some(number) = shown.get(file) {
+                writer.shown_inode(*inode, *number);
+            }
+        }
     }
 
     /// Notes that the directories have changed without a record, so the next state begins with the first files again.

@@ -66,6 +66,7 @@ pub(super) fn run(
         .limits();
     let recorder = sandbox::disk::record(&[&disk, &output], |roots| {
         Recorder::begin(&store, roots, 1, model, Instant::now(), limits)
+            .inspect(|recorder| workspace.pass_on_inodes(recorder))
     })?;
     recorder.mark(Mark::Ready);
     recorder.mark(Mark::Request(0));
