@@ -213,7 +213,7 @@ fn inode_numbers_survive_a_power_loss_and_are_the_same_in_a_crash_state() {
 
     let state = directory.path().join("state");
     let mut workspace = Workspace::new(&timeline, vec![state.clone()]);
-    let crashed = choice(&timeline).power_loss_after_last_write(&timeline);
+    let crashed = choice(&timeline).power_loss_after_last(&timeline, |_| true);
     let crashed = crashed.unwrap();
     workspace.build(&crashed).unwrap();
     let copy = Disk::mount(&state, DiskModel::default()).unwrap();
