@@ -62,9 +62,7 @@ runs:
       with:
         path: ordeal-nightly/campaign/campaign.jsonl
         key: ${{ steps.keys.outputs.name }}-${{ github.run_id }}-${{ github.run_attempt }}
-        restore-keys: |
-          ${{ steps.keys.outputs.name }}-
-          ${{ steps.keys.outputs.family }}-
+        restore-keys: "${{ steps.keys.outputs.name }}-\n${{ steps.keys.outputs.family }}-"
     - shell: bash
       run: |
         "$GITHUB_ACTION_PATH/scripts/nightly-job" prepare

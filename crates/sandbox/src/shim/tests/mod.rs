@@ -78,7 +78,7 @@ fn the_sync_that_is_named_fails_and_no_other() {
     assert_eq!(puppet.ask(&request), [0; 11]);
     assert!(bench.shim.sync_error_pending());
     let mut fails = [0; 11];
-    fails[9] = BROKEN;
+    fails[8] = BROKEN;
     assert_eq!(puppet.ask(&request), fails);
     assert!(!bench.shim.sync_error_pending());
     assert_eq!(puppet.ask(&request), [0; 11]);
