@@ -224,9 +224,11 @@ fn live_inherited_and_short_passwords_and_names_of_files_are_masked() {
 fn live_a_shrink_that_runs_out_of_time_leaves_no_password_of_the_system_file() {
     let suite = Suite::new(
         "environment.DB_PASSWORD = 'maple-river'",
-        &[("parallel_driver_write", ""), ("finally_verify", "exit 1")],
+        &[
+            ("parallel_driver_write", ""),
+            ("finally_verify", r#"echo "login $DB_PASSWORD"; exit 1"#),
+        ],
     );
-    suite.script("server", r#"echo "login $DB_PASSWORD"; exec sleep 600"#);
     suite.run(CALM, 1, &[]);
 
     let shrink = "shrink results/latest --budget 10s --out small";
