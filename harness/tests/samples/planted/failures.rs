@@ -165,7 +165,9 @@ fn lose_message(raw: &Raw, mut clients: Clients<'_>) {
         clients.now_ns = clients.records.end_ns() + wait_ns;
         clients.succeed(consume.clone(), &Value::Null);
     }
-    clients.records.ending["drain"]["missing_messages"] = json!(1);
+    let drain = &mut clients.records.ending["drain"];
+    drain["missing_messages"] = json!(1);
+    drain["held_messages"] = json!(0);
 }
 
 fn deliver_again(raw: &Raw, mut clients: Clients<'_>) {

@@ -197,7 +197,13 @@ fn leader_changes_ns(probes: &[&Value], began_ns: u64) -> Vec<Range<u64>> {
         let status = &probe["status"];
         let led_term = (status["role"] == "leader").then(|| number(&status["term"]));
 
-        let before = last_answers.insert(text(&probe["node"]), (led_term, time_ns));
+        // "A change lasts until the old leader follows."
+        let node = text(&probe["node"]);
+        if status["role"] == "candidate" && matches!(last_answers.get(node), Some((Some(_), _))) {
+            continue;
+        }
+
+        let before = last_answers.insert(node, (led_term, time_ns));
         if let Some((term_before, before_ns)) = before
             && term_before != led_term
             && time_ns > began_ns
