@@ -296,6 +296,8 @@ fn an_interrupt_heals_judges_and_reports() {
         "3",
         "--interval",
         "0.3",
+        "--interrupted-is",
+        "verdict",
     ];
     let (child, folder) = begin(out.path(), &arguments, "injuries.jsonl", "\"effect\":\"");
     // For a valid verdict, the run needs enough work and an effect of each requested fault.

@@ -346,7 +346,7 @@ fn a_run_that_lacked_time_comes_first_in_the_next_night_only() {
 
 #[test]
 fn a_run_that_waited_for_a_recovery_is_named_and_comes_before_all_others() {
-    let mut database = Database::broken(0.0, 8);
+    let database = Database::broken(0.0, 8);
     let sighting = database.sighting();
     let cut_short = |seed: u64| {
         let mut reproducer = sighting.reproducer.clone().unwrap();
