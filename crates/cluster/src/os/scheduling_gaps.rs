@@ -3,8 +3,8 @@
 //! clients, links and disks. The probe also notices when the harness runs out of file descriptors.
 //!
 //! The number of runnable threads proves nothing, because they may run on other CPUs or at a lower priority. Nor does a delay
-//! that a program causes itself. So the time in which a program ran is taken from its wait, and the share of the CPUs that
-//! the nodes had is taken from the result.
+//! that the database causes itself. So the time in which a node ran is taken from its wait, and the share of the CPUs that
+//! all nodes had is taken from the result.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -96,20 +96,20 @@ impl Delays {
             .sum()
     }
 
-    /// Returns for how long a program was runnable in a period, and yet none of its threads ran.
-    fn delay(&self, program: &[Thread], period: Duration) -> Duration {
+    /// Returns the longest time for which one thread of a program was runnable in a period, but had no CPU.
+    fn waited(&self, program: &[Thread], period: Duration) -> Duration {
         let eager = program.iter().filter(|it| it.niceness <= self.niceness);
         let waits = eager.map(|it| it.waited.saturating_sub(self.before(it).waited));
-        let longest = waits.max().unwrap_or_default().min(period);
-        longest.saturating_sub(self.ran(program))
+        waits.max().unwrap_or_default().min(period)
     }
 
     /// Returns the trouble of the period that ends now.
     fn trouble(&self, threads: &Threads, ended: Instant) -> Option<Trouble> {
         let duration = ended - self.since;
-        let programs = threads.nodes.iter().chain([&threads.own]);
-        let delays = programs.map(|program| self.delay(program, duration));
-        let delay = delays.fold(self.of_probe, Duration::max);
+        let of_harness = self.of_probe.max(self.waited(&threads.own, duration));
+        let nodes = threads.nodes.iter();
+        let of_nodes = nodes.map(|node| self.waited(node, duration).saturating_sub(self.ran(node)));
+        let delay = of_nodes.fold(of_harness, Duration::max);
 
         let nodes_ran: Duration = threads.nodes.iter().map(|node| self.ran(node)).sum();
         let share_of_others = 1.0 - nodes_ran.div_duration_f64(duration) / self.cpus as f64;
@@ -258,7 +258,7 @@ mod tests {
         assert_eq!(judge(200, vec![], vec![]), "crowded");
         assert_eq!(judge(700, vec![], vec![]), "overloaded");
         // The nodes sleep while they wait for their disks and links.
-        assert_eq!(judge(100, program(8, 20, 900, 0), vec![]), "overloaded");
+        assert_eq!(judge(100, program(8, 60, 500, 0), vec![]), "overloaded");
     }
 
     #[test]
