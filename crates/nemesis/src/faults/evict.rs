@@ -25,6 +25,11 @@ use cluster::members::membership;
 /// The fault `evict`.
 pub const EVICT: Fault = Fault {
     facts: &facts::EVICT,
+    includes: &[
+        facts::PARTITION.name,
+        facts::KILL.name,
+        facts::MEMBERSHIP.name,
+    ],
     swarm: Weights {
         is_solitary: true,
         ..Weights::new(0, 0).theme(Theme::Members, 2)

@@ -9,37 +9,22 @@ use records::faults::sequence::Sequence;
 
 /// Returns the names of the faults and actions without which a fault cannot act.
 fn always_included(settings: &Settings, view: &View) -> Vec<&'static str> {
+    // The user has named the steps, or the signal.
+    if Sequence::of_spec(&settings.spec).is_some() || settings.spec.text("how").is_some() {
+        return Vec::new();
+    }
     let fault = settings.fault;
-    let is_among = |all: &[&facts::Facts]| all.iter().any(|other| other.name == fault.name);
-    let action = view.actions.get(settings.name());
+    let mut names = fault.includes.to_vec();
 
-    // The user has named each step of a given sequence.
-    let generates_steps =
-        is_among(&[&facts::SEQUENCE]) && Sequence::of_spec(&settings.spec).is_none();
-    let cuts = generates_steps
-        || is_among(&[
-            &facts::EVICT,
-            &facts::HANDOVER,
-            &facts::HEALTHY_CORE,
-            &facts::LINK_SCENARIO,
-        ]);
     // A repair is provoked by a kill, and files are damaged while their node is down.
-    let kills = fault.power == facts::Power::Lost
-        || fault.leaves_damage
-        || action.is_some_and(|action| action.when.is_some())
-        || is_among(&[&facts::BIT_FLIP, &facts::EVICT, &facts::WIPE]);
-
-    let mut names = Vec::new();
-    names.extend(cuts.then_some(facts::PARTITION.name));
-    names.extend(kills.then_some(facts::KILL.name));
-    names.extend(is_among(&[&facts::FAILPOINT]).then_some(facts::PAUSE.name));
-    if is_among(&[&facts::EVICT, &facts::MEMBERSHIP]) {
-        names.extend([facts::MEMBERSHIP.name, ADD_MEMBER, REMOVE_MEMBER]);
+    let action = view.actions.get(settings.name());
+    let is_repair = action.is_some_and(|action| action.when.is_some());
+    if fault.power == facts::Power::Lost || fault.leaves_damage || is_repair {
+        names.push(facts::KILL.name);
     }
-    if is_among(&[&facts::ROLLING_RESTART]) && settings.spec.text("how").is_none() {
-        names.push(facts::TERM.name);
+    if fault.changes_members {
+        names.extend([ADD_MEMBER, REMOVE_MEMBER]);
     }
-    names.retain(|name| *name != fault.name);
     names
 }
 

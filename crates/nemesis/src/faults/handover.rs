@@ -20,6 +20,7 @@ use super::values::kinds;
 /// The fault `handover`.
 pub const HANDOVER: Fault = Fault {
     facts: &facts::HANDOVER,
+    includes: &[facts::PARTITION.name],
     swarm: Weights::new(10, 1),
     settings: &[
         Setting::new("shared", Kind::Words(Shared::WORDS), "")

@@ -34,6 +34,8 @@ pub struct Fault {
     pub comes_last: bool,
     /// Names of its scenarios, which are its shapes. A scenario waits for events, and ends with its last step.
     pub scenarios: &'static [&'static str],
+    /// Faults and actions without which it cannot act. It is refused if `void_under` excludes one of them.
+    pub includes: &'static [&'static str],
     /// Refuses settings that cannot act on a cluster, with the reason.
     pub admits: fn(&Settings, &View) -> Result<(), String>,
     /// The code that draws, injects and heals it.
@@ -62,6 +64,7 @@ impl Fault {
             trace: Trace::Unknown,
             comes_last: false,
             scenarios: &[],
+            includes: &[],
             admits: |_, _| Ok(()),
             injector: AnyInjector::of::<S>(),
         }

@@ -7,6 +7,7 @@ use super::prelude::*;
 /// The fault `rolling-restart`.
 pub const ROLLING_RESTART: Fault = Fault {
     facts: &facts::ROLLING_RESTART,
+    includes: &[facts::TERM.name],
     settings: &[
         TARGETS,
         Setting::new("how", Kind::Words(Signal::WORDS), "term").about("the signal that ends them"),

@@ -15,6 +15,7 @@ use stdx::sync::lock;
 /// The fault `bit-flip`.
 pub const BIT_FLIP: Fault = Fault {
     facts: &facts::BIT_FLIP,
+    includes: &[facts::KILL.name],
     swarm: Weights::new(0, 2).theme(Theme::Disks, 3),
     is_exclusive: true,
     ..Fault::of::<Spoiled<BitFlip>>()
@@ -23,6 +24,7 @@ pub const BIT_FLIP: Fault = Fault {
 /// The fault `wipe`.
 pub const WIPE: Fault = Fault {
     facts: &facts::WIPE,
+    includes: &[facts::KILL.name],
     replaces_disks: true,
     ..Fault::of::<Spoiled<Wipe>>()
 };

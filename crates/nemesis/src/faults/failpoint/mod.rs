@@ -34,6 +34,7 @@ use records::plan::Stimulus;
 /// The fault `failpoint`.
 pub const FAILPOINT: Fault = Fault {
     facts: &facts::FAILPOINT,
+    includes: &[facts::PAUSE.name],
     settings: &[
         TARGETS,
         FUNCTION,

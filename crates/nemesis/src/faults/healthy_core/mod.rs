@@ -32,6 +32,7 @@ pub use service::core_time;
 /// The fault `healthy-core`.
 pub const HEALTHY_CORE: Fault = Fault {
     facts: &facts::HEALTHY_CORE,
+    includes: &[facts::PARTITION.name],
     swarm: Weights::new(0, 0),
     settings: &[
         Setting::new(KIND, Kind::Words(Trouble::WORDS), "").about("the fault outside the core"),

@@ -36,6 +36,7 @@ use records::run::observation::Harm;
 /// The fault `link-scenario`.
 pub const LINK_SCENARIO: Fault = Fault {
     facts: &facts::LINK_SCENARIO,
+    includes: &[facts::PARTITION.name],
     swarm: Weights::new(0, 0),
     settings: &[
         Setting::new("name", Kind::Words(Script::WORDS), "").about("the scenario"),

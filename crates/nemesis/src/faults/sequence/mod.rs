@@ -35,6 +35,7 @@ use player::{Load, Played};
 /// The fault `sequence`.
 pub const SEQUENCE: Fault = Fault {
     facts: &facts::SEQUENCE,
+    includes: &[facts::PARTITION.name],
     swarm: Weights::new(0, 0),
     settings: &[
         Setting::new(STEPS, Kind::Steps, "")
