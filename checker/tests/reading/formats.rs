@@ -84,6 +84,7 @@ fn logs_are_read_as_jepsen_prints_them() {
     for before in [
         "",
         "INFO  jepsen.util - ",
+        "2026-08-07 10:00:00,010{GMT}\tINFO\t[jepsen worker 4] jepsen.print: ",
         "INFO [2026-02-03 04:05:06,789] jepsen worker 4 - jepsen.util ",
         "INFO\t[jepsen worker 4] jepsen.util: ",
         "2026-02-03 04:05:06,789{GMT}\tINFO\t[jepsen worker 4] jepsen.util: ",

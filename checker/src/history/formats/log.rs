@@ -10,8 +10,8 @@ use crate::history::formats::{Stop, wrong};
 use crate::history::input::Window;
 use crate::history::rules::{Fields, Gather, Who, kind_of};
 
-/// Name of the logger that prints operations. It stands before each operation in a log.
-const LOGGER: &str = "jepsen.util";
+/// Names of the logger that prints operations, in current and in older releases. It stands before each operation in a log.
+const LOGGERS: [&str; 2] = ["jepsen.print", "jepsen.util"];
 
 /// Reads lines such as `INFO  jepsen.util - 3\t:invoke\t:write\t1`, and ignores all others. Returns
 /// true if the last line is incomplete.
@@ -59,22 +59,19 @@ fn line(window: &Window<'_>, gather: &mut Gather, length: usize) -> Result<bool,
     let bytes = &window.rest()[..length];
     let Ok(text) = std::str::from_utf8(bytes.trim_ascii_end()) else {
         // Only lines with operations matter, and those begin with ASCII.
-        let has_operation = bytes
-            .windows(LOGGER.len())
-            .any(|part| part == LOGGER.as_bytes());
+        let lossy = String::from_utf8_lossy(bytes);
+        let has_operation = LOGGERS.iter().any(|logger| lossy.contains(logger));
         return match has_operation {
             true => wrong(window.line(), "not UTF-8 text; save the file as UTF-8"),
             false => Ok(true),
         };
     };
-    let after = || {
-        Some(
-            text.split_once(LOGGER)?
-                .1
-                .trim_start_matches([' ', '-', ':', '\t']),
-        )
-    };
-    let said = Said::of(text).or_else(|| Said::of(after()?));
+    let said = Said::of(text).or_else(|| {
+        LOGGERS.iter().find_map(|logger| {
+            let (_, after) = text.split_once(logger)?;
+            Said::of(after.trim_start_matches([' ', '-', ':', '\t']))
+        })
+    });
     let Some(said) = said else {
         return Ok(true);
     };
