@@ -125,6 +125,12 @@ kinds! {
     ReorderedChange = "change out of order",
     InventedChange = "change that nobody made",
     MissedChange = "missed change",
+    MissedFirstDelete = "missed delete at the start of a watch",
+
+    // Sessions.
+    MissedOwnWrite = "read that misses its client's write",
+    NonMonotonicRead = "non-monotonic read",
+    NotSequential = "not sequentially consistent",
 
     // Isolation of transactions. `isolation::Anomaly` defines them.
     GarbageRead = "garbage-read",

@@ -84,7 +84,14 @@ fn actions_are_faults_with_measured_effects_while_the_nodes_are_upgraded() {
     assert!(system.effects("transfer-leader")[0].ends_with("became leader"));
     assert!(system.effects("snapshot")[0].contains("changed from"));
     assert!(system.effects("membership")[0].contains(" committed"));
-    assert_eq!(system.effects("upgrade").len(), 3);
+    let steps = system.effects("upgrade");
+    assert_eq!(
+        steps
+            .iter()
+            .filter(|effect| effect.contains("answered again"))
+            .count(),
+        3
+    );
     for node in ["n1", "n2", "n3"] {
         assert!(
             system

@@ -36,6 +36,8 @@ pub enum Next {
     /// There is no operation at the moment. The harness asks again after the next operation
     /// completes.
     Pending,
+    /// The next operation is for another worker, which must be free.
+    Skip,
     /// The generator has no more operations.
     Done,
 }

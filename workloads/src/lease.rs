@@ -12,7 +12,8 @@
 //! - The time to live counts from when the client sent its grant or renewal. The built-in store must also restart it at
 //!   each leader change.
 //! - If the reply to a revocation was lost, the lease may end at any time.
-//! - Late expiry is allowed, because a new leader restarts the time to live.
+//! - Late expiry is allowed during the load, because a new leader restarts the time to live. After the recovery, each
+//!   lease must [end](crate::eventually).
 
 use std::time::Duration;
 
@@ -45,6 +46,9 @@ const DRAWS: usize = 6;
 
 /// Share of the holders that revoke their lease. All others let it end.
 const REVOKES: f64 = 0.2;
+
+/// Share of the holders whose last renewal comes just when their lease expires.
+const LATE: f64 = 0.3;
 
 /// Share of the reads that look for a key whose lease ended earlier.
 const EARLIER: f64 = 0.1;
@@ -130,6 +134,23 @@ struct Tenure {
     next: Duration,
     renewals: u32,
     revokes: bool,
+    is_late: bool,
+}
+
+impl Tenure {
+    fn renews_late_next(&self) -> bool {
+        self.is_late && self.renewals == 1
+    }
+
+    /// Chooses when the holder acts again. Some renew early, and some shortly before or after the end.
+    fn pause(&mut self, now: Duration, rng: &mut StdRng) {
+        let shares = if self.renews_late_next() {
+            0.9..1.2
+        } else {
+            0.2..0.8
+        };
+        self.next = now + self.ttl.mul_f64(rng.random_range(shares));
+    }
 }
 
 impl Holder {
@@ -154,11 +175,6 @@ struct Clients {
     holders: Vec<Holder>,
 }
 
-/// Returns when a holder acts again. Some renew early, and some shortly before the end.
-fn pause(rng: &mut StdRng, ttl: Duration) -> Duration {
-    ttl.mul_f64(rng.random_range(0.2..0.8))
-}
-
 impl Generator for Clients {
     fn next(&mut self, context: &Context) -> Next {
         let now = context.time;
@@ -179,19 +195,26 @@ impl Generator for Clients {
             State::Granted(lease, ttl) => {
                 self.fresh += 1;
                 let (lease, ttl) = (lease.clone(), *ttl);
-                holder.state = State::Puts(Tenure {
+                let mut tenure = Tenure {
                     lease: lease.clone(),
                     ttl,
-                    next: now + pause(&mut self.rng, ttl),
+                    next: now,
                     renewals: self.rng.random_range(0..=RENEWALS),
                     revokes: self.rng.random_bool(REVOKES),
-                });
+                    is_late: self.rng.random_bool(LATE),
+                };
+                // A short run must meet some late renewals too.
+                if tenure.is_late {
+                    tenure.renewals = 1 + tenure.renewals % 2;
+                }
+                tenure.pause(now, &mut self.rng);
+                holder.state = State::Puts(tenure);
                 let value = self.fresh;
                 Some(LeaseAct::Put { lease, value })
             }
             State::Holds(tenure) if now >= tenure.next && tenure.renewals > 0 => {
                 tenure.renewals -= 1;
-                tenure.next = now + pause(&mut self.rng, tenure.ttl);
+                tenure.pause(now, &mut self.rng);
                 let lease = tenure.lease.clone();
                 Some(LeaseAct::KeepAlive { lease })
             }
@@ -236,8 +259,11 @@ impl Generator for Clients {
             },
             "revoke" => holder.give_up(),
             "keep-alive" if event.error.as_deref() == Some(NO_LEASE) => holder.give_up(),
-            "read" if is_ok && event.value.is_null() && matches!(holder.state, State::Holds(_)) => {
-                holder.give_up();
+            // A late holder renews even if others have seen that its key is gone.
+            "read" if is_ok && event.value.is_null() => {
+                if matches!(&holder.state, State::Holds(tenure) if !tenure.renews_late_next()) {
+                    holder.give_up();
+                }
             }
             _ => {}
         }

@@ -15,8 +15,8 @@
 //! | `queue` | a key that was idle for long is gone |
 //! | `lock` | the last of many compare-and-sets of a key is lost |
 //! | `unfenced-lock` | a write arrives after its client has given up |
-//! | `watch` | a watch misses a change; a watch repeats a change |
-//! | `lease` | a lease ends early; a new leader forgets that a lease was renewed; a key that was deleted comes back |
+//! | `watch` | a watch misses a change; a watch repeats a change; a watch reports no delete |
+//! | `lease` | a lease ends early; a new leader forgets that a lease was renewed; a key that was deleted comes back; a renewal succeeds during the expiry |
 //! | `delete` | a key that was deleted comes back |
 //! | `mix` | transactions overlap and both read the old state; an append happens twice |
 
@@ -29,6 +29,7 @@ pub mod counter;
 pub mod delete;
 mod draw;
 mod elements;
+pub mod eventually;
 pub mod final_reads;
 pub mod generator;
 mod held;
@@ -45,6 +46,7 @@ pub mod ordered;
 pub mod queue;
 pub mod register;
 mod revisions;
+pub mod sessions;
 pub mod set;
 mod settings;
 mod tables;

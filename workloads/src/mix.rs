@@ -4,7 +4,7 @@
 //! begin with its name, so its history can be judged by itself.
 //!
 //! The parts are `register`, `append`, `watch` and `lease`, and the seed adds at least one more. Transactions of a mix
-//! delete no keys: if the reply to a delete is lost, no later read shows at which revision the delete happened.
+//! delete only the brief keys of `watch`: if the reply to a delete is lost, no later read shows at which revision the delete happened.
 
 use std::collections::BTreeSet;
 
@@ -196,7 +196,9 @@ fn without_deletes(op: Op) -> Op {
     };
     let lists = [&mut transaction.then, &mut transaction.otherwise];
     for act in lists.into_iter().flatten() {
-        if let Act::Delete(key) = act {
+        if let Act::Delete(key) = act
+            && !crate::watch::is_brief(key)
+        {
             *act = Act::Get(std::mem::take(key));
         }
     }

@@ -7,6 +7,8 @@ use checker::isolation::Model;
 pub struct Terms {
     /// Consistency model that the database documents for its transactions. `None` for the strongest.
     pub promise: Option<Model>,
+    /// True if the command line names that model, so that no promise may weaken it.
+    pub is_model_named: bool,
     /// True if reads may return what was true earlier, as standbys do.
     pub may_be_old: bool,
     /// True if others write to the database, too.

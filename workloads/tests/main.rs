@@ -3,6 +3,7 @@
 mod allowances;
 mod any_winner;
 mod conditions;
+mod eventually;
 mod faulty_databases;
 mod isolation_levels;
 mod leases;
@@ -10,7 +11,9 @@ mod lost_writes;
 mod memory;
 mod native;
 mod read_after_write;
+mod sessions;
 mod side_by_side;
+mod watches;
 
 /// Returns `full` if `FULL_SIZE` is set, as in the nightly.
 fn size<T>(quick: T, full: T) -> T {

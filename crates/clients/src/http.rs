@@ -38,6 +38,10 @@ pub fn builder(from: Option<IpAddr>) -> ClientBuilder {
         .retry(reqwest::retry::never())
         .no_proxy()
         .tcp_nodelay(true)
+        // An open watch sends nothing, so only a probe tells it that a fault has taken the other end of its connection.
+        .tcp_keepalive(Duration::from_secs(2))
+        .tcp_keepalive_interval(Duration::from_secs(2))
+        .tcp_keepalive_retries(60)
 }
 
 /// Client for one operation at a time. All requests of an operation share its time limit.

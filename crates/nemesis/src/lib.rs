@@ -92,10 +92,11 @@ pub struct Nemesis {
     pacing: Pacing,
     /// `None` unless a promise allows anomalies at a failover.
     quiet_periods: Option<std::sync::Mutex<QuietPeriods>>,
-    /// Each active fault reads this. A repair that needs a cluster without faults writes it.
+    /// Each active fault reads this. A repair or an upgrade that needs a cluster without faults writes it.
     gate: tokio::sync::RwLock<()>,
     /// Held by a replayed task, so that the next one waits for it even if it takes longer than it once did.
     task_turn: tokio::sync::Mutex<()>,
+    is_upgrading: std::sync::atomic::AtomicBool,
     /// Number of healed faults.
     healed: AtomicU64,
     active: std::sync::Mutex<Vec<Injection>>,
@@ -133,6 +134,7 @@ impl Nemesis {
             quiet_periods: QuietPeriods::of(plan, Instant::now()).map(std::sync::Mutex::new),
             gate: tokio::sync::RwLock::new(()),
             task_turn: tokio::sync::Mutex::new(()),
+            is_upgrading: false.into(),
             healed: AtomicU64::new(0),
             active: std::sync::Mutex::default(),
             done: std::sync::Mutex::default(),

@@ -115,6 +115,12 @@ impl Driver for ZooKeeper {
                 old: Some(old),
                 new,
             } => {
+                // A refusal for an old value would be the client's mistake, and not that of ZooKeeper.
+                if self.before_read == BeforeRead::Nothing {
+                    self.write(BARRIER, "")
+                        .await
+                        .map_err(Failure::before_sending)?;
+                }
                 let Some((text, version)) =
                     self.read(key).await.map_err(Failure::before_sending)?
                 else {

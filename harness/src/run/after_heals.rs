@@ -74,7 +74,7 @@ impl ReadsAfterHeals {
         let round = self.round.as_mut().filter(|_| self.is_turn)?;
         match round.next(context) {
             Next::Invoke(request) => Some(Next::Invoke(request)),
-            Next::Pending | Next::Done => {
+            Next::Pending | Next::Skip | Next::Done => {
                 self.round = None;
                 None
             }

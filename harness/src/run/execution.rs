@@ -343,7 +343,7 @@ impl Execution<'_> {
             .target
             .upgrade_to
             .as_ref()
-            .map(|new| upgrade::of(&binaries.system, new, version));
+            .map(|new| upgrade::of(plan, &binaries.system, new, version));
 
         let is_search = options.earlier.is_some() && !self.earlier.is_repeat;
         let known_deadline =

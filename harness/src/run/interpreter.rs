@@ -88,12 +88,22 @@ pub struct CallEvent {
 struct Worker {
     jobs: mpsc::UnboundedSender<Job>,
     process: u64,
+    /// The highest process number that it has used.
+    last_process: u64,
     node: NodeId,
     /// Node that gets transactions which only read.
     reader: NodeId,
     /// `None` if its client chooses among the nodes.
     pinned: Option<NodeId>,
     open: Option<Open>,
+}
+
+impl Worker {
+    /// Returns a process number that no client has had. `count` is the number of processes at any one time.
+    fn new_process(&mut self, count: u64) -> u64 {
+        self.last_process += count;
+        self.last_process
+    }
 }
 
 /// One slot for the calls of the user's commands.
@@ -106,6 +116,7 @@ struct Caller {
 
 struct Open {
     op: Op,
+    process: u64,
     since: Duration,
     node: NodeId,
     is_final: bool,
@@ -129,6 +140,8 @@ pub struct Interpreter {
     pending: bool,
     /// Number of bursts so far. `None` if operations are evenly spaced.
     bursts: Option<usize>,
+    /// True if each process must be one session of the database.
+    has_sessions: bool,
     /// `None` unless the disks are recorded.
     disks: Option<Arc<recording::Recorder>>,
 }
@@ -146,6 +159,7 @@ impl Interpreter {
         let worker = |(number, (jobs, pinning)): (usize, (_, Pinning))| Worker {
             jobs,
             process: number as u64,
+            last_process: number as u64,
             node: pinning.first(),
             reader: pinning.first(),
             pinned: matches!(pinning, Pinning::Pinned(_)).then(|| pinning.first()),
@@ -172,6 +186,7 @@ impl Interpreter {
             slot: began,
             pending: false,
             bursts: None,
+            has_sessions: false,
             disks: None,
         }
     }
@@ -180,6 +195,13 @@ impl Interpreter {
     #[must_use]
     pub fn with_bursts(mut self, has_bursts: bool) -> Interpreter {
         self.bursts = has_bursts.then_some(0);
+        self
+    }
+
+    /// Gives an operation a new process number unless it certainly continues the session of its worker.
+    #[must_use]
+    pub fn with_sessions(mut self, has_sessions: bool) -> Interpreter {
+        self.has_sessions = has_sessions;
         self
     }
 
@@ -303,6 +325,7 @@ impl Interpreter {
                     self.invoke(&mut phase, worker, request, due);
                 }
                 Next::Pending => (self.pending, self.slot) = (true, due),
+                Next::Skip => self.free.rotate_left(1),
                 Next::Done => over = true,
             }
         }
@@ -365,6 +388,7 @@ impl Interpreter {
     fn invoke(&mut self, phase: &mut Phase, number: usize, asked: Request, due: Option<Instant>) {
         let (op, node) = (asked.op, asked.node.map(NodeId));
         let time = self.now();
+        let count = self.processes();
         let worker = &mut self.workers[number];
         let only_reads = matches!(op, ReadWriteTxn(_)) && !op.may_change();
         let own = if only_reads {
@@ -373,10 +397,16 @@ impl Interpreter {
             worker.node
         };
         let asked = node.unwrap_or(own);
+        let borrows_client = node.is_some() && (phase.is_final || node != worker.pinned);
+        let process = if self.has_sessions && borrows_client {
+            worker.new_process(count)
+        } else {
+            worker.process
+        };
         let event = Event {
             index: 0,
             time,
-            process: Process::Client(worker.process),
+            process: Process::Client(process),
             kind: Kind::Invoke,
             f: op.f().into(),
             key: op.key().cloned(),
@@ -402,6 +432,7 @@ impl Interpreter {
         });
         worker.open = Some(Open {
             op,
+            process,
             since: due.map_or(time, |due| due.saturating_duration_since(self.began)),
             node: asked,
             is_final: phase.is_final,
@@ -422,7 +453,7 @@ impl Interpreter {
         let event = Event {
             index: 0,
             time,
-            process: Process::Client(worker.process),
+            process: Process::Client(open.process),
             kind,
             f: open.op.f().into(),
             key: open.op.key().cloned(),
@@ -433,10 +464,11 @@ impl Interpreter {
             entry: done.ending.entry,
             is_final: open.is_final,
         };
-        if kind == Kind::Info {
+        let ends_process = kind == Kind::Info || self.has_sessions && done.ends_session;
+        if ends_process && open.process == worker.process {
             // Continue under a new client number. The old client's operation may still
             // take effect at any time.
-            worker.process += count;
+            worker.process = worker.new_process(count);
         }
         if kind == Kind::Ok && !open.is_final {
             let took = time.saturating_sub(open.since).as_nanos();

@@ -3,11 +3,17 @@
 use std::path::Path;
 
 use nemesis::operator::Upgrade;
+use records::plan::Plan;
 use records::run::upgrade::Versions;
 
 /// Describes the upgrade from one program to another. `version` asks a program for its version. If that does not
 /// tell them apart, their paths do.
-pub(super) fn of(old: &Path, new: &Path, version: impl Fn(&Path) -> Option<String>) -> Upgrade {
+pub(super) fn of(
+    plan: &Plan,
+    old: &Path,
+    new: &Path,
+    version: impl Fn(&Path) -> Option<String>,
+) -> Upgrade {
     let (from, to) = match (version(old), version(new)) {
         (Some(from), Some(to)) if short(&from) != short(&to) => (short(&from), short(&to)),
         (Some(from), Some(to)) if from != to => (from, to),
@@ -17,6 +23,8 @@ pub(super) fn of(old: &Path, new: &Path, version: impl Fn(&Path) -> Option<Strin
         binary: new.into(),
         old: (!super::images::is_one(new)).then(|| old.into()),
         versions: Versions { from, to },
+        seed: plan.stimulus.seed,
+        changes_members: plan.changes_members(),
     }
 }
 
@@ -43,7 +51,9 @@ mod tests {
             let version =
                 |path: &Path| Some(if path == Path::new("old") { old } else { new }.to_owned());
             assert_eq!(
-                of("old".as_ref(), "new".as_ref(), version).versions.to,
+                of(&Plan::default(), "old".as_ref(), "new".as_ref(), version)
+                    .versions
+                    .to,
                 name
             );
         }

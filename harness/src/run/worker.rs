@@ -43,6 +43,8 @@ pub struct Done {
     pub ending: Completion,
     /// Node that answered, if the client names it.
     pub answered_by: Option<NodeId>,
+    /// True if the operation got no answer, and its client may go on in a new session of the database.
+    pub ends_session: bool,
     /// Node that the worker will ask next.
     pub next_node: NodeId,
     /// Node that it will ask instead if the next operation is a transaction which only reads.
@@ -118,6 +120,7 @@ pub async fn run(
         if let (Ok(_), Some(node), false) = (&result, node, is_watch) {
             cluster.processes().answered(node, asked);
         }
+        let ends_session = result.is_err() && !client.keeps_session();
         let mut ending = ending(&job.op, result);
         if let Some((recording, operation)) = &recorded {
             recording.replied(operation, ending.kind == Kind::Ok);
@@ -157,6 +160,7 @@ pub async fn run(
                 worker,
                 ending,
                 answered_by,
+                ends_session,
                 next_node: own.node(),
                 next_reader: own.reader(),
             })

@@ -32,10 +32,10 @@ pub(super) enum Excuse {
 
 /// What an operation wrote and saw.
 #[derive(Default)]
-pub(super) struct Access {
-    pub(super) wrote: Vec<(SmolStr, Effect)>,
+pub(crate) struct Access {
+    pub(crate) wrote: Vec<(SmolStr, Effect)>,
     /// Keys with the number or the elements that they held.
-    pub(super) saw: Vec<(SmolStr, Vec<i64>)>,
+    pub(crate) saw: Vec<(SmolStr, Vec<i64>)>,
     /// True if it may have changed something.
     changes: bool,
     /// True if its reply depends on more than `saw`, such as a revision or a lease.
@@ -43,7 +43,7 @@ pub(super) struct Access {
 }
 
 impl Access {
-    pub(super) fn of(history: &History, operation: &Operation) -> Access {
+    pub(crate) fn of(history: &History, operation: &Operation) -> Access {
         let invocation = history.invocation(operation);
         let end = (history.completion(operation)).unwrap_or_else(|| invocation.clone());
         let numbers = |found: &Value| match found.as_array() {

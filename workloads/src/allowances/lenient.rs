@@ -25,7 +25,13 @@ pub(crate) fn checkers(
     terms: &Terms,
     allowances: &Allowances,
 ) -> Vec<Box<dyn Checker>> {
-    lenient(workload.checkers_under(terms), workload, allowances)
+    let strict = workload.checkers_under(terms);
+
+    // The user has asked for exactly this model.
+    if terms.is_model_named && workload.verbs() == ["txn"] {
+        return strict;
+    }
+    lenient(strict, workload, allowances)
 }
 
 /// Lets the checkers of a workload overlook what these allowances excuse.

@@ -25,6 +25,7 @@ use std::ops::{Range, RangeInclusive};
 
 use serde::{Deserialize, Serialize};
 
+pub(crate) use excuses::Access;
 pub use excuses::Excuses;
 pub(crate) use lenient::{checkers, lenient};
 
@@ -60,6 +61,8 @@ pub enum Reads {
     Linearizable,
     /// Once a write is acknowledged, all later reads find it or a newer one. Until then it may come and go.
     ReadAfterWrite,
+    /// Reads may be stale, but all clients see the writes in one order, and each client sees its own writes.
+    Sequential,
 }
 
 impl Reads {

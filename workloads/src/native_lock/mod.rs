@@ -26,6 +26,8 @@ const TTL_MS: u64 = 2000;
 const LOCKS: usize = 3;
 /// Share of the holders that keep their lock beyond its time to live. The others let it change hands often.
 const LONG: f64 = 0.1;
+/// Share of the holders that never release their lock, as after a crash of the application. The lock must then expire.
+const ABANDONS: f64 = 0.03;
 
 /// Operation of a client on a lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -151,7 +153,10 @@ struct Clients {
 
 impl Generator for Clients {
     fn next(&mut self, context: &Context) -> Next {
-        let (act, holder) = match self.holders.remove(&context.worker) {
+        let held = self.holders.remove(&context.worker);
+        let held =
+            held.filter(|holder| context.time < holder.until || !self.rng.random_bool(ABANDONS));
+        let (act, holder) = match held {
             Some(holder) if context.time < holder.until => (LockAct::Renew, holder),
             Some(holder) => (LockAct::Release, holder),
             None => {

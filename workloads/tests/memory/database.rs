@@ -30,6 +30,10 @@ pub enum Mistake {
     MissesChanges(u64),
     /// Every so many watches repeat a change.
     RepeatsChanges(u64),
+    /// Watches leave out all deletes.
+    HidesDeletes,
+    /// An expiry deletes the key at once, and the lease only so many milliseconds later.
+    ExpiresInTwoSteps(u64),
     /// Ends leases when this percentage of their time to live is over.
     EndsLeasesEarly(u64),
     /// Changes its leader once in so many milliseconds. The new one knows only when leases were granted, and does
@@ -250,7 +254,12 @@ impl Database {
             .filter(|(_, lease)| lease.ends_us <= now_us);
         let ended: Vec<u64> = ended.map(|(id, _)| *id).collect();
         for id in ended {
+            let lease = self.leases[&id].clone();
             self.end_lease(id);
+            if matches!(self.mistake, Mistake::ExpiresInTwoSteps(ms) if now_us < lease.ends_us + ms * 1000)
+            {
+                self.leases.insert(id, lease);
+            }
         }
     }
 
@@ -327,6 +336,7 @@ impl Database {
             Mistake::MissesChanges(every) if changes.len() > 2 && self.errs(every) => {
                 changes.remove(1);
             }
+            Mistake::HidesDeletes => changes.retain(|change| change.value.is_some()),
             Mistake::RepeatsChanges(every) if changes.len() > 2 && self.errs(every) => {
                 changes.insert(1, changes[1].clone());
             }

@@ -225,7 +225,7 @@ impl Run<'_> {
                             number += 1;
                             self.invoke(generator, number, worker, request);
                         }
-                        Next::Pending => waiting.push(worker),
+                        Next::Pending | Next::Skip => waiting.push(worker),
                         Next::Done => left = 0,
                     }
                 }

@@ -90,6 +90,7 @@ impl<M: Model> Run<M> {
                         open.push((worker, request.op, None));
                     }
                     Next::Pending => assert!(!open.is_empty(), "it would wait for ever"),
+                    Next::Skip => free.rotate_left(1),
                     Next::Done => left = 0,
                 }
                 continue;

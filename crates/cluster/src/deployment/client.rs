@@ -58,6 +58,10 @@ pub trait Client: Send {
     fn has_failed_itself(&self) -> bool {
         false
     }
+    /// Returns true if the client has refused the last operation itself, and goes on in the same session of the database.
+    fn keeps_session(&self) -> bool {
+        false
+    }
     /// Returns the node that gets the next operation.
     fn node(&self) -> NodeId;
     /// Returns the node that gets the next operation if that is a transaction which only reads.

@@ -30,7 +30,9 @@ use records::plan::Plan;
 use records::run::observation::NodeStatus;
 
 pub use client::{Client, Error, Pinning};
-pub use profile::{Lifecycle, NodeProfile, Profile, RECOVERY_BOUND, RestartPolicy};
+pub use profile::{
+    Lifecycle, NodeProfile, Profile, RECOVERY_BOUND, RestartPolicy, Rollback, UpgradeOrder,
+};
 pub use protocols::{
     Administration, AppliedLogs, BulkLoad, Change, Exchange, Hosts, Journal, Library, Members,
     Membership, Probes, Protocols, Reconfiguration, Remarks, Reports, SavedFiles, Supervision,

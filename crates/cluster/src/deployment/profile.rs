@@ -28,6 +28,38 @@ pub struct Profile {
     pub code_patterns: CodePatterns,
     /// HTTP statuses from which the clients conclude the outcome of an operation.
     pub trusted_statuses: BTreeSet<u16>,
+    /// Order of the nodes in an upgrade.
+    pub upgrade_order: UpgradeOrder,
+    /// When an upgrade may be taken back.
+    pub rollback: Rollback,
+}
+
+/// Order of the nodes in an upgrade.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum UpgradeOrder {
+    /// The seed chooses it.
+    #[default]
+    Random,
+    /// The followers in random order, and then the leader.
+    LeaderLast,
+    /// From n1 up.
+    Ascending,
+    /// Down to n1, as in a StatefulSet of Kubernetes.
+    Descending,
+}
+
+/// When a node may go back to the old version, on the files that the new version has used.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Rollback {
+    /// At no time.
+    #[default]
+    Never,
+    /// As long as some node has not been upgraded.
+    Unfinished,
+    /// Also after all nodes have been upgraded.
+    Always,
 }
 
 impl Default for Profile {
@@ -40,6 +72,8 @@ impl Default for Profile {
             log_patterns: Patterns::default(),
             code_patterns: CodePatterns::default(),
             trusted_statuses: BTreeSet::new(),
+            upgrade_order: UpgradeOrder::default(),
+            rollback: Rollback::default(),
         }
     }
 }

@@ -154,11 +154,12 @@ pub trait Probes: Sync {
 
 /// A node can start again with another program or other settings.
 pub trait Reconfiguration: Sync {
-    /// Lets a node, which has ended, start with another program from now on. `data` is its directory.
+    /// Lets a node, which has ended, start with another program from now on. `None` is its first program, and `data` is its
+    /// directory.
     ///
     /// # Errors
     /// A file that names the program cannot be written.
-    fn use_binary(&self, node: NodeId, binary: &Path, data: &Path) -> io::Result<()>;
+    fn use_binary(&self, node: NodeId, binary: Option<&Path>, data: &Path) -> io::Result<()>;
 
     /// Draws the values of `--vary-at-restart` for a restart of a node. Returns them as `NAME=VALUE`.
     fn redraw(&self, _node: NodeId) -> Vec<String> {

@@ -118,6 +118,12 @@ fn client_settings(field: &str, settings: &toml::Table, known: &[String]) -> Res
 
 fn promises(config: &Config) -> Result<(), Mistake> {
     let promises = config.promises.with_implied();
+    if promises.conflicts.are_allowed() && config.promises.of_sessions().is_some() {
+        return Err(mistake(
+            "promises.conflicts",
+            "the check of sessions needs writes that are linearizable: drop this promise, or that about sessions",
+        ));
+    }
     if promises.partial_writes
         && promises.reads.is_linearizable()
         && promises.stale_reads != When::Always

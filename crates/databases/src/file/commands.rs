@@ -198,17 +198,31 @@ impl Commands {
         lock(&self.changed).entry(node).or_default().flags = flags;
     }
 
-    /// Replaces the program under test of a node, also in its files below `data`.
+    /// Replaces the program under test of a node, also in its files below `data`. `None` is its first program.
     ///
     /// # Errors
     /// Such a file cannot be written.
-    pub fn use_binary(&self, node: NodeId, binary: &Path, data: &Path) -> std::io::Result<()> {
-        if let Some(name) = Name::unless_program(binary) {
+    pub fn use_binary(
+        &self,
+        node: NodeId,
+        binary: Option<&Path>,
+        data: &Path,
+    ) -> std::io::Result<()> {
+        if let Some(name) = binary.and_then(Name::unless_program) {
             let image = super::images::get(&name).map_err(std::io::Error::other)?;
             lock(&self.changed).entry(node).or_default().image = Some(image);
             return Ok(());
         }
-        lock(&self.changed).entry(node).or_default().binary = Some(binary.into());
+        if lock(&self.changed)
+            .entry(node)
+            .or_default()
+            .image
+            .take()
+            .is_some()
+        {
+            return Ok(());
+        }
+        lock(&self.changed).entry(node).or_default().binary = binary.map(Into::into);
         let mut files =
             (self.described(node).files.iter()).filter(|(_, text)| text.contains(BINARY));
         files.try_for_each(|(path, text)| {

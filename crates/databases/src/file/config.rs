@@ -26,9 +26,9 @@ use super::programs::Program;
 use super::services::{Names, Stage};
 use super::settings::{Settings, Text, Vary};
 use super::suite::{CheckTable, CommandsTable};
-use cluster::deployment::RestartPolicy;
 use cluster::deployment::actions::Actions;
 use cluster::deployment::code_patterns::CodePatterns;
+use cluster::deployment::{RestartPolicy, Rollback, UpgradeOrder};
 use cluster::network::headers::Headers;
 use console::time::Time;
 use log_search::Patterns;
@@ -400,6 +400,11 @@ pub struct Cluster {
     /// What to blame if the cluster does not start: this system `file` (the default, exit code 69) or the `database`
     /// (exit code 4).
     pub blame_for_failed_start: Blame,
+    /// Order in which `--upgrade-to` takes the nodes, if the database prescribes one. The default is `random`.
+    pub upgrade_order: UpgradeOrder,
+    /// When the database allows a node to go back to the old version: `never` (the default), while the upgrade is
+    /// `unfinished`, or `always`. `--upgrade-to` then tests that rollback too.
+    pub rollback: Rollback,
 }
 
 /// Links that a file prefers.
@@ -482,6 +487,8 @@ impl Default for Cluster {
             recovers_within: Time(Duration::from_secs(60)),
             links: Links::Packets,
             blame_for_failed_start: Blame::File,
+            upgrade_order: UpgradeOrder::Random,
+            rollback: Rollback::Never,
         }
     }
 }

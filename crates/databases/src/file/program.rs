@@ -37,6 +37,8 @@ pub struct Program {
     was_silent: bool,
     /// True if the program does not support the verb of the last request.
     lacks_verb: bool,
+    /// True if the last answer was `fail`, and the same process goes on.
+    keeps_session: bool,
 }
 
 /// Way to the program.
@@ -168,6 +170,7 @@ impl Program {
             broken: None,
             was_silent: false,
             lacks_verb: false,
+            keeps_session: false,
         }
     }
 
@@ -246,6 +249,7 @@ impl Program {
             _ => Error::Indefinite(self.note(&silence)),
         })?;
         self.was_silent = false;
+        self.keeps_session = answer["type"] == "fail" && answer["restart"] != true;
 
         let greeting = match &self.channel {
             Channel::Own(own) => &own.start.greeting,
@@ -279,6 +283,7 @@ impl Client for Program {
             self.revision = None;
             self.broken = None;
             self.lacks_verb = false;
+            self.keeps_session = false;
             self.named = None;
 
             let hello = self.ready(self.timeout).await?;
@@ -300,6 +305,10 @@ impl Client for Program {
 
     fn answered_by(&self) -> Option<NodeId> {
         self.named
+    }
+
+    fn keeps_session(&self) -> bool {
+        self.keeps_session
     }
 
     fn has_failed_itself(&self) -> bool {

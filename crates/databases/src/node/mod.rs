@@ -351,8 +351,8 @@ impl Membership for Cluster {
 }
 
 impl Reconfiguration for Cluster {
-    fn use_binary(&self, node: NodeId, binary: &Path, _data: &Path) -> std::io::Result<()> {
-        lock(&self.upgraded).insert(node, binary.into());
+    fn use_binary(&self, node: NodeId, binary: Option<&Path>, _data: &Path) -> std::io::Result<()> {
+        lock(&self.upgraded).insert(node, binary.unwrap_or(&self.binary).into());
         Ok(())
     }
 }

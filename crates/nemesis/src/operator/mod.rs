@@ -4,6 +4,7 @@ mod repairs;
 mod upgrade;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
@@ -31,13 +32,14 @@ pub struct AtWork {
 }
 
 impl AtWork {
-    /// Starts the work. No node is upgraded after `until`, or after `stop` has become true.
+    /// Starts the work. An upgrade should be over by `until`, and ends when `stop` has become true.
     pub fn start(
         nemesis: Arc<Nemesis>,
         upgrade: Option<Upgrade>,
         until: Instant,
         stop: watch::Receiver<bool>,
     ) -> AtWork {
+        nemesis.is_upgrading.store(upgrade.is_some(), Relaxed);
         let (over, is_over) = watch::channel(false);
         let task = tokio::spawn(async move {
             let work = Work { nemesis, is_over };
@@ -61,6 +63,11 @@ impl Drop for AtWork {
 }
 
 impl Nemesis {
+    /// Returns true while an upgrade has steps left. Clients must go on until then, because each step needs their service.
+    pub fn is_upgrading(&self) -> bool {
+        self.is_upgrading.load(Relaxed)
+    }
+
     /// Waits until the fault with this name may begin. No repair or calm begins while the result lives. `None` if the time of
     /// faults is over first.
     pub(super) async fn turn(
@@ -170,7 +177,7 @@ impl Work {
 
 /// Why a step has failed, in words for the user.
 enum StepError {
-    /// The node answers after its upgrade, but not with the new program.
+    /// The node answers after its restart, but still with the other program.
     OldProgram(String),
     Other(String),
 }

@@ -296,6 +296,7 @@ impl Plan {
 
         workloads::Terms {
             promise: model.and_then(|model| model.parse().ok()),
+            is_model_named: contract.consistency_model.is_some(),
             may_be_old: contract.reads_anywhere,
             is_shared: self.stimulus.commands.is_some(),
         }
@@ -308,6 +309,19 @@ impl Plan {
         } else {
             self.contract.promises.with_implied()
         }
+    }
+
+    /// Returns what the check `sessions` demands. `None` with `--strict`, which demands more.
+    pub fn sessions(&self) -> Option<workloads::sessions::Sessions> {
+        let sessions = self.contract.promises.of_sessions();
+        sessions.filter(|_| !self.contract.strict)
+    }
+
+    /// Returns true if a check takes each process of the history for a session of the database.
+    pub fn checks_sessions(&self) -> bool {
+        let model = self.terms().promise;
+        self.sessions().is_some()
+            || model.is_some_and(|model| model.name().starts_with("strong-session"))
     }
 
     /// Returns the guarantee that an acknowledged write has in this run.

@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use workloads::allowances::Allowances;
 pub use workloads::allowances::{Conflicts, Reads, When};
 use workloads::ledger::Ledger;
+use workloads::sessions::{Guarantee, Sessions};
 
 use crate::faults::damage::DamagePatterns;
 use crate::faults::half_working::{HalfWorking, Kinds};
@@ -41,9 +42,13 @@ pub struct Promises {
     #[serde(skip_serializing_if = "has_no_conflicts")]
     pub conflicts: Conflicts,
     /// Guarantee for the reads of a key. With `read-after-write`, reads must see every acknowledged write, but may
-    /// disagree about a write that is not acknowledged yet. The default is `linearizable`.
+    /// disagree about a write that is not acknowledged yet. With `sequential`, reads may be stale, but keep
+    /// sequential consistency. The default is `linearizable`.
     #[serde(skip_serializing_if = "Reads::is_linearizable")]
     pub reads: Reads,
+    /// Single session guarantees. Unless `reads` or `stale_reads` says otherwise, they imply stale reads at all times.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub sessions: BTreeSet<Guarantee>,
     /// `true` if a write that was never acknowledged may remain on only some replicas. This requires `reads =
     /// "read-after-write"` or `stale_reads = "always"`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
@@ -156,7 +161,24 @@ impl Promises {
         if self.conflicts.are_allowed() {
             promises.stale_reads = When::Always;
         }
+
+        // The other checks allow any stale read then, and the check `sessions` limits them.
+        if self.of_sessions().is_some() && self.reads != Reads::ReadAfterWrite {
+            promises.reads = Reads::Linearizable;
+            if self.stale_reads == When::Never {
+                promises.stale_reads = When::Always;
+            }
+        }
         promises
+    }
+
+    /// Returns what each session is promised. `None` if nothing is.
+    pub fn of_sessions(&self) -> Option<Sessions> {
+        let is_sequential = self.reads == Reads::Sequential;
+        (is_sequential || !self.sessions.is_empty()).then(|| Sessions {
+            guarantees: self.sessions.clone(),
+            is_sequential,
+        })
     }
 
     /// Returns an empty ledger of writes for a database with these promises.

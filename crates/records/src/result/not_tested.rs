@@ -98,6 +98,15 @@ pub enum NotTested {
         /// True if it never accepted one.
         is_true: bool,
     },
+    /// After the recovery, some requests that would have shown the end of a lease or a lock got no answer.
+    Expiry {
+        /// `leases` or `locks`.
+        name: String,
+    },
+    /// No node went back to the old program of an upgrade.
+    Rollback,
+    /// No node with the new program of an upgrade led nodes with the old program.
+    NewLeader,
     /// No backup was restored and compared.
     Backups {
         /// The reason as a clause.
@@ -284,6 +293,21 @@ impl NotTested {
                 "some lines of ",
                 name.clone(),
                 "it grew too fast to be searched: make the program quieter",
+            ),
+            NotTested::Expiry { name } => (
+                "the expiry of ",
+                name.clone(),
+                "some requests after the recovery got no answer",
+            ),
+            NotTested::Rollback => (
+                "",
+                "a rollback to the old version".into(),
+                "no node went back: an upgrade does that only as far as cluster.rollback allows",
+            ),
+            NotTested::NewLeader => (
+                "",
+                "a new leader with old followers".into(),
+                "no upgraded node led before the last node was upgraded",
             ),
             NotTested::Backups { reason } => ("", "backups".into(), reason),
             NotTested::CrashStates { reason } => ("", "crash states".into(), reason),

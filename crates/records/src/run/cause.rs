@@ -163,6 +163,14 @@ word_enum! {
         Unreadable = "some keys cannot be read",
         /// A queue says that it has messages, but does not deliver them.
         HeldBack = "messages are held back",
+        /// A watch neither reports the last change nor fails.
+        SilentWatch = "a watch stays silent",
+        /// The key of an abandoned lease stays.
+        EndlessLease = "a lease does not expire",
+        /// Nobody can take an abandoned lock.
+        EndlessLock = "a lock does not expire",
+        /// A client that was kept through the faults gets only errors, and none says that it has ended.
+        StuckSession = "a session neither works nor ends",
     }
 }
 

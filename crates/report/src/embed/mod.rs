@@ -148,7 +148,8 @@ pub fn embed(data: &Data<'_>) -> (Html, Vec<String>) {
         "upgrade": upgrade::versions(&data.run.injections).map(|versions| json!({
             "from": versions.from, "to": versions.to,
             "at": (data.nodes.iter()).map(|node| {
-                Some(upgrade::replaced_ns(node, &data.run.injections, &data.run.observations)? / 1_000)
+                let switches_ns = upgrade::switches_ns(node, &data.run.injections, &data.run.observations);
+                Vec::from_iter(switches_ns.iter().map(|time_ns| time_ns / 1_000))
             }).collect::<Vec<_>>(),
         })),
         "series": series::AllSeries::new(data),

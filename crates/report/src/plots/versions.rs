@@ -19,9 +19,12 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
         words: Words::None,
     };
     let row = |node: &String| {
-        let at = upgrade::replaced_ns(node, &data.run.injections, &data.run.observations);
-        let mut bars = vec![bar(0, at.unwrap_or(data.end_ns), old)];
-        bars.extend(at.map(|at| bar(at, data.end_ns, new)));
+        let switches_ns = upgrade::switches_ns(node, &data.run.injections, &data.run.observations);
+        let edges_ns = [&[0], &switches_ns[..], &[data.end_ns]].concat();
+        let periods = edges_ns.windows(2).zip([old, new].into_iter().cycle());
+        let bars = periods
+            .map(|(period, colour)| bar(period[0], period[1], colour))
+            .collect();
         let label = data.label(node);
         Row { label, bars }
     };

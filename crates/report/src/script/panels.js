@@ -266,9 +266,8 @@ function roleRows() {
 
 function versionRows() {
   return D.cluster.map((node, at) => ({ label: D.labels[at], draw(plot, top, height) {
-    const since = D.upgrade.at[at];
-    plot.bar(0, since ?? D.end, top, height, colour('stall'), 0.75);
-    if (since !== null) plot.bar(since, D.end, top, height, colour('n1'), 0.75);
+    const edges = [0, ...D.upgrade.at[at], D.end];
+    edges.slice(1).forEach((end, turn) => plot.bar(edges[turn], end, top, height, colour(turn % 2 ? 'n1' : 'stall'), 0.75));
   } })).filter((_, at) => D.tested[at]);
 }
 

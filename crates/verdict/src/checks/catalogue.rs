@@ -95,7 +95,7 @@ checks! {
     /// Checks that all faults were injected and healed as planned.
     FAULTS = "faults", None, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
     /// Checks that the upgrade of `--upgrade-to` reached every node.
-    UPGRADE = "upgrade", None, [INJECTIONS], |on| upgrade::check(&on.run.plan, &on.run.injections);
+    UPGRADE = "upgrade", None, [INJECTIONS], |on| upgrade::check(on.run);
     /// Reports when clients were served, and checks that some were.
     AVAILABILITY = "availability", None, [HISTORY, ENDING], clients::availability;
     /// Checks that the nodes' statuses kept the `invariants` that the system file promises.

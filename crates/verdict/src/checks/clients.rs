@@ -106,9 +106,17 @@ fn checkers(input: &Input<'_>) -> Vec<Box<dyn Checker>> {
     }
 
     let spurious = plan.promised().spurious_mismatches;
+    let sessions = plan
+        .sessions()
+        .filter(|_| input.workload.is_some_and(workloads::uses_keys));
     checkers
         .into_iter()
         .map(|checker| conditions::with_mismatches(checker, spurious, input.allowances))
+        .chain(
+            sessions
+                .into_iter()
+                .flat_map(|sessions| sessions.checkers(input.allowances)),
+        )
         .collect()
 }
 

@@ -360,6 +360,7 @@ fn run_all(
 
     let mut coverage = obligations::Coverage::of(run).with_conditions(run);
     coverage.not_tested.extend(backup::not_tested(&input));
+    coverage.not_tested.extend(upgrade::not_tested(run));
     coverage.not_tested.extend(status::not_tested(&input));
     coverage.not_tested.extend(promises::not_tested(run));
     coverage.not_tested.extend(liveness::not_tested(run));

@@ -6,6 +6,7 @@
 use workloads::allowances::{Allowances, Allowed, When};
 
 use crate::checks::{Input, Output, StoredRun, failovers};
+use records::plan::promises::{Promises, Reads};
 use records::result::not_tested::NotTested;
 use stdx::clock::nanos;
 
@@ -54,6 +55,23 @@ fn clients_ns(run: &StoredRun) -> [u64; 2] {
     [all.first(), all.last()].map(|one| one.map_or(0, |one| columns.time_ns(one.invoke())))
 }
 
+/// Names the line of the system file that has allowed stale reads, if a promise about sessions only implies them.
+fn name_sessions(allowed: &mut [Allowed], stated: &Promises) {
+    let line = match stated.reads {
+        _ if stated.stale_reads != When::Never => return,
+        Reads::Sequential => "reads = \"sequential\"",
+        _ if stated.sessions.is_empty() => return,
+        _ => "sessions",
+    };
+
+    for entry in allowed
+        .iter_mut()
+        .filter(|entry| entry.promise.starts_with("stale_reads"))
+    {
+        entry.promise = line.into();
+    }
+}
+
 /// Counts what the promises have allowed. The checks before it report what goes beyond them.
 pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     let (run, allowances, excuses) = (input.run, input.allowances, input.excuses?);
@@ -75,6 +93,7 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
         });
     }
     allowed.retain(|one| one.count > 0);
+    name_sessions(&mut allowed, &run.plan.contract.promises);
     let clauses = allowed.chunk_by(|a, b| a.promise == b.promise).map(|same| {
         let counts: Vec<String> = (same.iter())
             .map(|one| format!("{} ({})", one.what, one.count))

@@ -19,6 +19,7 @@
 //! [writes]: https://github.com/mongodb/specifications/blob/master/source/retryable-writes/retryable-writes.md
 //! [transactions]: https://github.com/mongodb/specifications/blob/master/source/transactions/transactions.md
 
+mod causal;
 mod replies;
 
 use std::time::Duration;
@@ -32,7 +33,7 @@ use mongodb::error::Error;
 use mongodb::options::{
     Acknowledgment, ClientOptions, ReadConcern, ServerAddress, ServerMonitoringMode, WriteConcern,
 };
-use mongodb::{Client, Collection};
+use mongodb::{Client, ClientSession, Collection};
 use serde_json::Value;
 use tokio::net::TcpStream;
 
@@ -58,6 +59,8 @@ struct MongoDb {
     options: ClientOptions,
     /// Secondaries may answer reads.
     any_node: bool,
+    /// All requests belong to one causally consistent session.
+    is_causal: bool,
     /// Configuration with which the first node founds the replica set.
     initiate: Option<Document>,
     /// Shards that a router adds, each as `NAME/HOST:PORT,HOST:PORT`.
@@ -77,6 +80,7 @@ impl Driver for MongoDb {
 
     fn new(greeting: &Greeting) -> Result<MongoDb, String> {
         greeting.only(&[
+            "causal",
             "config_server",
             "election_timeout_ms",
             "members",
@@ -95,7 +99,13 @@ impl Driver for MongoDb {
                 ));
             }
         };
+        let is_causal = is_set(greeting, "causal")?;
         let read_concern = match greeting.text("read_concern", "linearizable")?.as_str() {
+            "linearizable" if is_causal => {
+                return Err(
+                    "client.settings.causal needs the read_concern majority or local".into(),
+                );
+            }
             "linearizable" => ReadConcern::linearizable(),
             "majority" => ReadConcern::majority(),
             "local" => ReadConcern::local(),
@@ -117,14 +127,8 @@ impl Driver for MongoDb {
         let members = greeting.text("members", "")?;
         let mut config = replica_set(&members, election);
         config.insert("_id", greeting.text("replica_set", NAME)?);
-        match greeting.settings.get("config_server") {
-            None => {}
-            Some(Value::Bool(is)) => drop(config.insert("configsvr", *is)),
-            Some(other) => {
-                return Err(format!(
-                    "client.settings.config_server is {other}: choose true or false"
-                ));
-            }
+        if is_set(greeting, "config_server")? {
+            config.insert("configsvr", true);
         }
         // One node is enough: it tells the others.
         let founds = !members.is_empty() && greeting.nodes.keys().next() == Some(&greeting.node);
@@ -143,6 +147,7 @@ impl Driver for MongoDb {
             greeting: greeting.clone(),
             options: options.build(),
             any_node,
+            is_causal,
             initiate: founds.then_some(config),
             shards: greeting
                 .text("shards", "")?
@@ -200,11 +205,27 @@ impl MongoDb {
             }
             Request::Members => operator::mongodb::members(&client, &self.greeting).await,
             Request::Setup => shard(&client, &self.shards).await.map(|()| Answer::Done),
-            Request::Txn { steps } => transaction(&client, steps, self.greeting.value_size)
-                .await
-                .map(Answer::Txn),
-            other => single(&keys(&client), other, &self.greeting).await,
+            other => self.in_session(&client, other).await,
         }
+    }
+
+    async fn in_session(&self, client: &Client, request: &Request) -> Result<Answer, Failure> {
+        let session = causal::session(client, self.is_causal).await;
+        let mut session = session.map_err(|error| Failure::NotDone(error.to_string()))?;
+        let keys = keys(client);
+
+        let answer = match request {
+            Request::Txn { steps } => {
+                transaction(&keys, &mut session, steps, self.greeting.value_size)
+                    .await
+                    .map(Answer::Txn)
+            }
+            other => single(&keys, &mut session, other, &self.greeting).await,
+        };
+        if self.is_causal {
+            causal::remember(&session);
+        }
+        answer
     }
 
     /// Connects to the node that the harness names. The first one founds the replica set.
@@ -252,6 +273,14 @@ impl MongoDb {
         options.hosts = vec![ServerAddress::parse(address).map_err(wrong)?];
         Client::with_options(options).map_err(wrong)
     }
+}
+
+/// Returns a setting that is true or false. The default is false.
+fn is_set(greeting: &Greeting, name: &str) -> Result<bool, String> {
+    let value = greeting.settings.get(name).unwrap_or(&Value::Bool(false));
+    value.as_bool().ok_or(format!(
+        "client.settings.{name} is {value}: choose true or false"
+    ))
 }
 
 /// Returns a setting that is a number from 1 on. `or` says what else is allowed.
@@ -328,6 +357,7 @@ fn field(key: &str, number: i64, size: usize) -> Bson {
 /// Executes an operation on one document.
 async fn single(
     keys: &Collection<Document>,
+    session: &mut ClientSession,
     request: &Request,
     greeting: &Greeting,
 ) -> Result<Answer, Failure> {
@@ -336,13 +366,21 @@ async fn single(
 
     match request {
         Request::Read { key } => {
-            let found = keys.find_one(doc! { "_id": key }).await.map_err(failure)?;
+            let found = keys
+                .find_one(doc! { "_id": key })
+                .session(session)
+                .await
+                .map_err(failure)?;
             let value = found.map(|document| number(&document)).transpose()?;
             Ok(Answer::Value(value))
         }
         Request::Write { key, value } => {
             let set = doc! { "$set": { "value": field(key, *value, size) } };
-            let done = keys.update_one(doc! { "_id": key }, set).upsert(true).await;
+            let done = keys
+                .update_one(doc! { "_id": key }, set)
+                .upsert(true)
+                .session(session)
+                .await;
             done.map(|_| Answer::Done).map_err(failure)
         }
         Request::Cas {
@@ -351,11 +389,12 @@ async fn single(
             new,
         } => match keys
             .insert_one(doc! { "_id": key, "value": field(key, *new, size) })
+            .session(&mut *session)
             .await
         {
             Ok(_) => Ok(Answer::Done),
             Err(error) if code(&error) == Some(DUPLICATE_KEY) => {
-                refused(keys, key, None, limit).await
+                refused(keys, session, key, None, limit).await
             }
             Err(error) => Err(failure(error)),
         },
@@ -367,16 +406,21 @@ async fn single(
             let set = doc! { "$set": { "value": field(key, *new, size) } };
             let done = keys
                 .update_one(doc! { "_id": key, "value": field(key, *old, size) }, set)
+                .session(&mut *session)
                 .await;
             match done.map_err(failure)?.matched_count {
-                0 => refused(keys, key, Some(*old), limit).await,
+                0 => refused(keys, session, key, Some(*old), limit).await,
                 _ => Ok(Answer::Done),
             }
         }
         Request::Delete { key } => {
-            let done = keys.delete_one(doc! { "_id": key }).await;
+            let done = keys
+                .delete_one(doc! { "_id": key })
+                .session(&mut *session)
+                .await;
             match done.map_err(failure)?.deleted_count {
-                0 => confirm_absence(current(keys, key, limit).await?).map_err(Failure::NotDone),
+                0 => confirm_absence(current(keys, session, key, limit).await?)
+                    .map_err(Failure::NotDone),
                 _ => Ok(Answer::Done),
             }
         }
@@ -387,29 +431,41 @@ async fn single(
 /// Answers a compare-and-set that changed nothing.
 async fn refused(
     keys: &Collection<Document>,
+    session: &mut ClientSession,
     key: &str,
     old: Option<i64>,
     limit: Duration,
 ) -> Result<Answer, Failure> {
-    confirm_mismatch(old, current(keys, key, limit).await?).map_err(Failure::NotDone)
+    confirm_mismatch(old, current(keys, session, key, limit).await?).map_err(Failure::NotDone)
 }
 
 /// Reads a key after a request that changed nothing. The read is linearizable whatever the setting `read_concern` says, so
 /// a replaced primary cannot complete it.
 async fn current(
     keys: &Collection<Document>,
+    session: &mut ClientSession,
     key: &str,
     limit: Duration,
 ) -> Result<Option<i64>, Failure> {
-    let find = |concern| {
+    // A causal session cannot have such a read, but its later reads must not fall behind this read.
+    let own = causal::session(&session.client(), false).await;
+    let mut own = own.map_err(|error| Failure::NotDone(error.to_string()))?;
+    let mut find = async |concern| {
         keys.find_one(doc! { "_id": key })
             .read_concern(concern)
             .max_time(limit)
+            .session(&mut own)
+            .await
     };
     let found = match find(ReadConcern::linearizable()).await {
         Err(error) if code(&error) == Some(NOT_A_REPLICA_SET) => find(ReadConcern::local()).await,
         found => found,
     };
+    if let Some((cluster_time, operation_time)) = own.cluster_time().zip(own.operation_time()) {
+        session.advance_cluster_time(cluster_time);
+        session.advance_operation_time(operation_time);
+    }
+
     let current = found
         .map_err(failure)
         .and_then(|found| found.as_ref().map(number).transpose());
@@ -422,13 +478,16 @@ fn conflict() -> Failure {
 }
 
 /// Runs all steps in one transaction. Only its commit can leave the outcome open.
-async fn transaction(client: &Client, steps: &[Step], size: usize) -> Result<Vec<Step>, Failure> {
+async fn transaction(
+    keys: &Collection<Document>,
+    session: &mut ClientSession,
+    steps: &[Step],
+    size: usize,
+) -> Result<Vec<Step>, Failure> {
     let undone = |error: Error| match code(&error) {
         Some(WRITE_CONFLICT) => conflict(),
         _ => Failure::NotDone(error.to_string()),
     };
-    let keys = keys(client);
-    let mut session = client.start_session().await.map_err(undone)?;
     let begin = session
         .start_transaction()
         .read_concern(ReadConcern::snapshot());
@@ -439,7 +498,7 @@ async fn transaction(client: &Client, steps: &[Step], size: usize) -> Result<Vec
         let amount = value.as_i64();
         let change = match act {
             Act::R => {
-                let found = keys.find_one(this).session(&mut session).await;
+                let found = keys.find_one(this).session(&mut *session).await;
                 let found = found.map_err(undone)?;
                 results.push(Step(Act::R, key.clone(), stored(found.as_ref())?));
                 continue;
@@ -448,7 +507,7 @@ async fn transaction(client: &Client, steps: &[Step], size: usize) -> Result<Vec
             Act::Append => doc! { "$push": { "list": amount } },
         };
         let update = keys.update_one(this, change).upsert(true);
-        update.session(&mut session).await.map_err(undone)?;
+        update.session(&mut *session).await.map_err(undone)?;
         results.push(Step(*act, key.clone(), value.clone()));
     }
     // The crate repeats a commit after some errors. The server knows the transaction by its number.

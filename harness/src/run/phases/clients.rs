@@ -7,6 +7,7 @@ use checker::Event;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
+use workloads::eventually::Outstanding;
 use workloads::ledger::Ledger;
 use workloads::{Context, Generator, Next};
 
@@ -22,6 +23,7 @@ use console::exit::{self, Error};
 use nemesis::Note;
 use records::run::calls::CommandLoad;
 use records::run::history::Recorder;
+use stdx::sync::lock;
 
 /// When the operations of a load begin.
 #[derive(Clone, Copy)]
@@ -43,6 +45,7 @@ pub(in crate::run) struct Clients {
     interpreter: JoinHandle<Recorder>,
     totals: Arc<Totals>,
     ledger: Arc<Mutex<Ledger>>,
+    outstanding: Arc<Mutex<Outstanding>>,
     /// It keeps its state from one phase to the next.
     load: OnceLock<Arc<Mutex<Stoppable>>>,
     stopped: watch::Receiver<bool>,
@@ -69,6 +72,27 @@ impl Generator for Continued {
     }
 }
 
+/// Generator that notes the watches, leases, locks and sessions of another one.
+struct Followed {
+    inner: Box<dyn Generator>,
+    outstanding: Arc<Mutex<Outstanding>>,
+}
+
+impl Generator for Followed {
+    fn next(&mut self, context: &Context) -> Next {
+        let next = self.inner.next(context);
+        if let Next::Invoke(request) = &next {
+            lock(&self.outstanding).ask(context.worker, request, context.time);
+        }
+        next
+    }
+
+    fn update(&mut self, event: &Event) {
+        lock(&self.outstanding).record(event);
+        self.inner.update(event);
+    }
+}
+
 impl Clients {
     /// Starts the clients on `runtime`, and creates the history. `ledger` has the writes that the cluster owes already.
     ///
@@ -91,6 +115,7 @@ impl Clients {
         let interpreter =
             Interpreter::new(cluster.began(), recorder, workers, slots, totals.clone())
                 .with_bursts(has_bursts)
+                .with_sessions(plan.checks_sessions())
                 .with_disks(
                     cluster
                         .recording()
@@ -112,6 +137,7 @@ impl Clients {
                 .spawn(interpreter.run(done_in, notes_in, calls_in, orders, phases_in)),
             totals,
             ledger: Arc::new(Mutex::new(ledger)),
+            outstanding: Arc::default(),
             load: OnceLock::new(),
             stopped: testbed.stop.sender.subscribe(),
             earlier_events: 0,
@@ -146,11 +172,19 @@ impl Clients {
         &self.ledger
     }
 
+    /// Returns what the clients of the load still wait for, and forgets it.
+    pub(in crate::run) fn take_outstanding(&self) -> Outstanding {
+        std::mem::take(&mut *lock(&self.outstanding))
+    }
+
     /// Sets the source of the load, once. Its writes enter the ledger.
     pub(in crate::run) fn set_load(&self, generator: Box<dyn Generator>) {
         let load = Stoppable {
             inner: Box::new(Recording {
-                inner: generator,
+                inner: Box::new(Followed {
+                    inner: generator,
+                    outstanding: self.outstanding.clone(),
+                }),
                 ledger: self.ledger.clone(),
             }),
             stopped: self.stopped.clone(),

@@ -209,10 +209,16 @@ impl Faults<'_> {
     async fn run_load(&self, nemesis: &Arc<Nemesis>, until: Instant) {
         let testbed = self.phases.testbed;
         let Testbed { plan, cluster, .. } = testbed;
+        let upgraded_by = until + cluster.profile().recovers_within;
+        let awaits_upgrade = || nemesis.is_upgrading() && Instant::now() < upgraded_by;
+
         let Some(workload) = testbed.workload() else {
             let mut stopped = testbed.stop.sender.subscribe();
             let stop = stopped.wait_for(|is_stopped| *is_stopped);
             let _ = tokio::time::timeout_at(until.into(), stop).await;
+            while awaits_upgrade() {
+                tokio::time::sleep(TAIL / 10).await;
+            }
             return;
         };
         self.clients.set_load(generator(testbed, workload, nemesis));
@@ -233,7 +239,9 @@ impl Faults<'_> {
                 && Instant::now() < latest
                 && nearly_enough.contains(&cluster.serving().succeeded())
         };
-        while self.clients.has_load() && (cluster.serving().is_awaited() || needs_a_little_more()) {
+        while self.clients.has_load()
+            && (cluster.serving().is_awaited() || awaits_upgrade() || needs_a_little_more())
+        {
             let end = Instant::now() + TAIL;
             self.clients.run_load(end, Pace::ClosedLoop { rate }).await;
         }

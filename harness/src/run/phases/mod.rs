@@ -6,6 +6,7 @@
 pub(super) mod clients;
 pub(super) mod description;
 pub(super) mod ending;
+mod eventually;
 pub(super) mod faults;
 pub(super) mod integrity;
 pub(super) mod reads;
@@ -139,7 +140,12 @@ impl Phases<'_> {
         cluster.end_crash_points(None);
         recorded.commands = calls.finish(recorded.has_recovered()).await;
         let commands = &recorded.commands.chosen;
-        recorded.not_tested = not_tested::of(plan, cluster, &nemesis.injections(), commands);
+        recorded.not_tested.extend(not_tested::of(
+            plan,
+            cluster,
+            &nemesis.injections(),
+            commands,
+        ));
         if let Some(reason) = unrecorded {
             recorded.not_tested.push(NotTested::CrashStates { reason });
         }
@@ -195,7 +201,9 @@ impl Phases<'_> {
             calls.drained().await;
         }
         let options = self.recovery_options(&nemesis, main.ended_ns, calls);
-        let recovery = recovery::run(testbed, clients, options).await;
+        let healed = options.writes_since;
+        let mut recovery = recovery::run(testbed, clients, options).await;
+        recorded.not_tested = eventually::run(testbed, clients, healed, &mut recovery).await;
         if !recovery.is_cut_short() {
             recorded.journal = reads::journal(cluster).await;
         }

@@ -56,6 +56,19 @@ impl Problem {
         Problem::refused_writes(node, error, words)
     }
 
+    /// Returns the problem of a cluster that looks healthy, but has accepted no write at any node.
+    pub fn no_service() -> Problem {
+        let obstacle = Obstacle {
+            state: Unrecovered::NoWrites,
+            node: None,
+            error: None,
+        };
+        Problem {
+            obstacles: vec![obstacle],
+            words: "no write succeeded any more".into(),
+        }
+    }
+
     /// Returns the problem of a node that reports a good status, but answers no read. `error` is its last error.
     pub fn no_reads(node: impl Display, error: &str) -> Problem {
         let words = format!("{node} answered no read; its last error: {error}");
@@ -150,13 +163,25 @@ impl FailedRecovery {
 /// # Errors
 /// The cluster has not recovered within `bound`, which a starved machine extends.
 pub async fn wait(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
+    wait_for(cluster, bound, Reports::Log).await
+}
+
+/// Does the same while clients write. The nodes are then never level, so each must only reach a position that the leader had.
+///
+/// # Errors
+/// As in [`wait`].
+pub async fn wait_under_load(cluster: &Cluster, bound: Duration) -> Result<Duration, Problem> {
+    wait_for(cluster, bound, Reports::Position).await
+}
+
+async fn wait_for(cluster: &Cluster, bound: Duration, most: Reports) -> Result<Duration, Problem> {
     let (began, mut goals) = (Instant::now(), BTreeMap::<String, Goal>::new());
     let mut restarts = BTreeMap::new();
     let mut noted = began;
     loop {
         let of_group = |group: Group| {
             let fresh = cluster.members().statuses_among(&group.nodes, began);
-            let reports = cluster.reports_of(group.nodes[0]);
+            let reports = cluster.reports_of(group.nodes[0]).min(most);
             let goal = goals.entry(group.name.clone()).or_default();
             let behind = || goal.behind(&fresh).filter(|_| reports == Reports::Position);
             let mut problem = refusals(cluster, &group.nodes, &fresh)

@@ -106,6 +106,8 @@ impl Deployment for Cluster {
             declines_tracing: config.log.crash_stacks == Some(false),
             log_patterns: config.log.clone(),
             code_patterns: config.coverage.clone(),
+            upgrade_order: config.cluster.upgrade_order,
+            rollback: config.cluster.rollback,
             trusted_statuses: statuses.flatten().copied().collect(),
         }
     }
@@ -280,7 +282,7 @@ impl Probes for Cluster {
 }
 
 impl Reconfiguration for Cluster {
-    fn use_binary(&self, node: NodeId, binary: &Path, data: &Path) -> io::Result<()> {
+    fn use_binary(&self, node: NodeId, binary: Option<&Path>, data: &Path) -> io::Result<()> {
         self.commands.use_binary(node, binary, data)
     }
 

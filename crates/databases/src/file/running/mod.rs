@@ -153,6 +153,10 @@ impl Client for Connection {
         }
     }
 
+    fn keeps_session(&self) -> bool {
+        matches!(self, Connection::Program(program) if program.keeps_session())
+    }
+
     fn has_failed_itself(&self) -> bool {
         matches!(self, Connection::Program(program) if program.has_failed_itself())
     }

@@ -62,6 +62,9 @@ impl Loss {
             | LeaseCameBack
             | InventedChange
             | MissedChange
+            | MissedOwnWrite
+            | NonMonotonicRead
+            | NotSequential
             | IncompatibleOrder
             | LostUpdateOfTransaction
             | NoWriteOrder => Loss::Possible,
@@ -82,8 +85,9 @@ impl Loss {
             | NegativeBalance | WrongTotal | TookNeverPut | TookTooEarly | NotLifo
             | NotSmallestFirst | UnexpectedMessage | DuplicateDelivery | ReorderedMessage
             | TooManyHeld | ExpiredHolder | TransactionDoneTwice | RevisionGone | InventedValue
-            | RepeatedChange | ReorderedChange | GarbageRead | DuplicateElements | AbortedRead
-            | IntermediateRead | DirtyUpdate | FutureRead | Internal | G0 | G1c => Loss::Impossible,
+            | RepeatedChange | MissedFirstDelete | ReorderedChange | GarbageRead
+            | DuplicateElements | AbortedRead | IntermediateRead | DirtyUpdate | FutureRead
+            | Internal | G0 | G1c => Loss::Impossible,
         }
     }
 

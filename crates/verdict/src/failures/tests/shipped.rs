@@ -208,6 +208,11 @@ const VALKEY: [&str; 2] = ["9.1.0", "9.2.0"];
 const ZOOKEEPER: [&str; 2] = ["3.9.3", "3.10.0"];
 
 const WATCH: Shows = Shows::Symptom(Class::Anomaly, "watch", "change out of order");
+const COMPACTED_DELETE: Shows = Shows::Symptom(
+    Class::Anomaly,
+    "watch",
+    "missed delete at the start of a watch",
+);
 const LEASE: Shows = Shows::Symptom(Class::Anomaly, "lease", "lease that ended early");
 const TORN_TRX_SYS: Shows = Shows::Line(
     "exited with 2",
@@ -227,6 +232,8 @@ const TRUNCATED: &str = "WARN Learner - Truncating log to get in sync with the l
 const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.24", "3.4.25"], "partition", WATCH),
     bug("etcd", ["3.5.7", "3.5.8"], "partition", WATCH),
+    bug("etcd", ["3.4.35", "3.4.36"], "latency", COMPACTED_DELETE),
+    bug("etcd", ["3.5.17", "3.5.18"], "latency", COMPACTED_DELETE),
     bug("etcd", ["3.4.30", "3.4.31"], "pause", LEASE),
     bug("etcd", ["3.5.12", "3.5.13"], "pause", LEASE),
     bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(

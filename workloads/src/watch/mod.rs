@@ -1,38 +1,37 @@
-//! Workload `watch`: transactions write keys, and some clients watch the changes.
+//! Workload `watch`: transactions write and delete keys, and some clients watch the changes.
 //!
 //! Each reply to a transaction names its revision. So it is known which changes a watch must report.
 
+mod clients;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{
-    AnomalyKind, Checker, Event, History, Involved, Kind, Outcome, Valid, Verdict, Violation,
-};
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
-use serde_json::json;
-use smol_str::{SmolStr, format_smolstr};
+use checker::{AnomalyKind, Checker, History, Involved, Outcome, Valid, Verdict, Violation};
+use serde_json::{Value, json};
+use smol_str::SmolStr;
 
-use crate::draw::Keys;
-use crate::generator::{Context, Generator, Next, Open, Request};
-use crate::op::{Act, ConditionalTxn, Op, Transaction};
+use crate::generator::Generator;
 use crate::revisions::Renumbered;
 use crate::transactions::Transactions;
+use crate::translate::{only, undecided};
 use crate::violation::violation;
 use crate::{Load, Workload};
+use clients::Clients;
 
 /// Workload in which a watch must report every change once and in order, also if it is resumed at
 /// another node.
 pub struct Watch;
 
-/// Of so many workers, one watches, once each node has a watcher.
-const WATCHES: usize = 5;
+/// Beginning of the names of the keys that are deleted, too.
+///
+/// A delete whose reply is lost leaves no trace of its revision, so the check of transactions could not place it. These keys
+/// have transactions of their own, which only the watches judge.
+const BRIEF: &str = "k-brief-";
 
-/// Number of failures in a row after which a worker gives up the changes that it has missed. Databases keep
-/// old changes only for some time.
-const FAILURES: u32 = 3;
-
-/// Revision of the first change. An empty store has revision 1.
-const FIRST: u64 = 2;
+/// Returns true for a key that the workload deletes, also in a mix.
+pub(crate) fn is_brief(key: &str) -> bool {
+    key.contains(BRIEF)
+}
 
 impl Workload for Watch {
     crate::follows_load!();
@@ -50,18 +49,7 @@ impl Workload for Watch {
     }
 
     fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
-        Box::new(Clients {
-            nodes: settings.nodes,
-            stay: settings.open_watches,
-            keys: Keys::new(settings),
-            rng: StdRng::seed_from_u64(settings.seed),
-            fresh: settings.values_above,
-            watches: BTreeMap::new(),
-            resume: BTreeMap::new(),
-            failures: BTreeMap::new(),
-            newest: FIRST,
-            open: Open::default(),
-        })
+        Box::new(Clients::new(settings))
     }
 
     fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
@@ -74,100 +62,6 @@ impl Workload for Watch {
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Changes)]
-    }
-}
-
-struct Clients {
-    nodes: u16,
-    /// True if watchers never move to another node.
-    stay: bool,
-    keys: Keys,
-    rng: StdRng,
-    fresh: i64,
-    /// For each worker the node at which it watches. `None` if it writes.
-    watches: BTreeMap<usize, Option<u16>>,
-    /// For each watching worker the revision at which it resumes.
-    resume: BTreeMap<usize, u64>,
-    /// For each watching worker the number of failures in a row.
-    failures: BTreeMap<usize, u32>,
-    /// Newest revision in a reply.
-    newest: u64,
-    open: Open<usize>,
-}
-
-impl Clients {
-    /// Returns the node at which a worker watches. A fault may hit any node, so even few clients watch them all.
-    fn post_of(&mut self, worker: usize) -> Option<u16> {
-        if let Some(post) = self.watches.get(&worker) {
-            return *post;
-        }
-
-        let nodes = usize::from(self.nodes.max(1));
-        let watchers = self.watches.values().flatten().count();
-        let spacing = if watchers < nodes { 2 } else { WATCHES };
-        let post =
-            (self.watches.len() >= watchers * spacing).then_some((watchers % nodes) as u16 + 1);
-
-        self.watches.insert(worker, post);
-        post
-    }
-}
-
-impl Generator for Clients {
-    fn next(&mut self, context: &Context) -> Next {
-        self.open.ask(context.worker);
-        if let Some(post) = self.post_of(context.worker) {
-            let from = self.resume.get(&context.worker).copied();
-            let moves = self.rng.random_bool(0.2) && !self.stay;
-            return Next::Invoke(Request {
-                op: Op::Watch {
-                    prefix: "k".into(),
-                    from: from.unwrap_or(FIRST),
-                },
-                node: if moves {
-                    Some(self.rng.random_range(1..=self.nodes))
-                } else {
-                    self.stay.then_some(post)
-                },
-            });
-        }
-        let count = self.rng.random_range(1..=3);
-        let keys: BTreeSet<usize> = (0..count).map(|_| self.keys.draw(&mut self.rng)).collect();
-        let mut put = |number| {
-            self.fresh += 1;
-            Act::Put(format_smolstr!("k{number}"), self.fresh)
-        };
-        let then = keys.into_iter().map(&mut put).collect();
-        Next::Invoke(Request {
-            op: ConditionalTxn(Transaction {
-                then,
-                ..Transaction::default()
-            }),
-            node: None,
-        })
-    }
-
-    fn update(&mut self, event: &Event) {
-        let worker = self.open.end(event);
-        if event.kind == Kind::Ok && event.f == "txn" {
-            let revision = event.value.as_array().and_then(|reply| reply[1].as_u64());
-            self.newest = revision.unwrap_or_default().max(self.newest);
-        }
-        if let (Kind::Fail, "watch", Some(worker)) = (event.kind, event.f.as_str(), worker) {
-            let failures = self.failures.entry(worker).or_default();
-            *failures += 1;
-            if *failures == FAILURES {
-                *failures = 0;
-                self.resume.insert(worker, self.newest + 1);
-            }
-        }
-        if event.kind == Kind::Ok && event.f == "watch" {
-            self.failures.extend(worker.map(|worker| (worker, 0)));
-            let last = event.value.as_array().and_then(|changes| changes.last());
-            let last = last.and_then(|change| change[0].as_u64());
-            let next = worker.zip(last).map(|(worker, last)| (worker, last + 1));
-            self.resume.extend(next);
-        }
     }
 }
 
@@ -186,6 +80,46 @@ struct Truth {
     unknown: BTreeSet<Changed>,
 }
 
+/// Returns what a step of a transaction changes. `None` for a get.
+fn change_of(act: &Value) -> Option<Changed> {
+    let key = act[1].as_str().filter(|_| act[0] != "get")?;
+    Some((key.into(), act[2].as_i64()))
+}
+
+impl Truth {
+    fn add_acknowledged(&mut self, operation: usize, acts: &Value, answer: &Value) {
+        let Some(revision) = answer[1].as_u64() else {
+            return;
+        };
+
+        let mut existing = BTreeSet::new();
+        for (position, act) in acts.as_array().into_iter().flatten().enumerate() {
+            match change_of(act) {
+                None if answer[2][position].is_null() => {}
+                None => existing.extend(act[1].as_str()),
+                // The delete of a missing key changes nothing.
+                Some((key, None)) if !existing.contains(key.as_str()) => {
+                    self.unknown.insert((key, None));
+                }
+                Some(change) => {
+                    self.all
+                        .entry(revision)
+                        .or_default()
+                        .insert(change, operation);
+                }
+            }
+        }
+    }
+}
+
+/// Names a change in a sentence.
+fn words((key, value): &Changed) -> String {
+    match value {
+        Some(value) => format!("{value} for {key}"),
+        None => format!("the delete of {key}"),
+    }
+}
+
 /// A successful watch.
 struct Seen {
     operation: usize,
@@ -199,7 +133,7 @@ fn read(history: &History) -> (Truth, Vec<Seen>) {
         let argument = history.argument(operation).to_value();
         let answer = history.answer(operation).map(|answer| answer.to_value());
         if history.verb(operation) == "watch" {
-            let change = |change: &serde_json::Value| {
+            let change = |change: &Value| {
                 let key = change[1].as_str()?.into();
                 Some((change[0].as_u64()?, (key, change[2].as_i64())))
             };
@@ -213,18 +147,12 @@ fn read(history: &History) -> (Truth, Vec<Seen>) {
             }
             continue;
         }
-        let puts = argument[1].as_array().into_iter().flatten();
-        let puts = puts.filter(|act| act[0] == "put");
-        let puts = puts.filter_map(|act| Some((act[1].as_str()?.into(), act[2].as_i64())));
         match (operation.outcome, answer) {
-            (Outcome::Ok, Some(answer)) => {
-                let Some(revision) = answer[1].as_u64() else {
-                    continue;
-                };
-                let all = puts.map(|change| (change, number));
-                truth.all.entry(revision).or_default().extend(all);
+            (Outcome::Ok, Some(answer)) => truth.add_acknowledged(number, &argument[1], &answer),
+            (Outcome::Info, _) => {
+                let acts = argument[1].as_array().into_iter().flatten();
+                truth.unknown.extend(acts.filter_map(change_of));
             }
-            (Outcome::Info, _) => truth.unknown.extend(puts),
             _ => {}
         }
     }
@@ -244,9 +172,7 @@ fn wrong(truth: &Truth, watch: &Seen) -> Option<(AnomalyKind, String, Option<usi
     let mut seen = BTreeSet::new();
     let mut last = watch.from;
     for (revision, change) in &watch.changes {
-        let (key, value) = change;
-        let value = value.map_or("nothing".into(), |value| value.to_string());
-        let report = format!("It reported {value} for {key} at revision {revision}");
+        let report = format!("It reported {} at revision {revision}", words(change));
         if !seen.insert((*revision, change.clone())) {
             return Some((
                 AnomalyKind::RepeatedChange,
@@ -269,13 +195,17 @@ fn wrong(truth: &Truth, watch: &Seen) -> Option<(AnomalyKind, String, Option<usi
     for (revision, changes) in truth.all.range(watch.from..=last) {
         for (change, proof) in changes {
             if !seen.contains(&(*revision, change.clone())) {
-                let (key, value) = change;
-                let value = value.map_or("nothing".into(), |value| value.to_string());
                 let text = format!(
-                    "It went from revision {} to {last}, but did not report {value} for {key} at revision {revision}.",
-                    watch.from
+                    "It went from revision {} to {last}, but did not report {} at revision {revision}.",
+                    watch.from,
+                    words(change)
                 );
-                return Some((AnomalyKind::MissedChange, text, Some(*proof)));
+                // A compaction can have this one effect, and its known entry must not excuse other gaps.
+                let anomaly = match change {
+                    (_, None) if *revision == watch.from => AnomalyKind::MissedFirstDelete,
+                    _ => AnomalyKind::MissedChange,
+                };
+                return Some((anomaly, text, Some(*proof)));
             }
         }
     }
@@ -327,7 +257,14 @@ impl Checker for Changes {
             violations,
             details: json!({ "watches": watches.len(), "changes": reported }),
         };
-        let transactions = Renumbered.check(history);
+        let of_lasting_keys = only(history, |number| {
+            let asked = history.argument(&history.operations()[number]).to_value();
+            !asked[1][0][1].as_str().is_some_and(is_brief)
+        });
+        let transactions = match of_lasting_keys {
+            Ok(history) => Renumbered.check(&history),
+            Err(reason) => undecided(self.name(), &reason),
+        };
         match transactions.valid > watch.valid {
             true => Verdict {
                 checker: watch.checker,
