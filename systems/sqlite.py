@@ -9,18 +9,25 @@ from typing import Any
 
 THREADS = 4
 TORN = -999999999999
-VERBS = ["read", "write", "cas", "delete", "txn", "transfer"]
+VERBS = ["read", "write", "cas", "delete", "scan", "txn", "transfer"]
 
 
 def filler(text: str, size: int) -> bytes:
     return hashlib.shake_128(f"{text} {size}".encode()).digest(size)
 
 
+def decode(text: str, size: int, stored: bytes) -> Any:
+    return json.loads(text) if stored == filler(text, size) else TORN
+
+
 def get(db: sqlite3.Connection, key: str) -> Any:
     rows = db.execute("SELECT value, size, filler FROM items WHERE key = ?", [key]).fetchall()
-    for text, size, stored in rows:
-        return json.loads(text) if stored == filler(text, size) else TORN
-    return None
+    return decode(*rows[0]) if rows else None
+
+
+def scan(db: sqlite3.Connection, first: str, end: str) -> list[list[Any]]:
+    rows = db.execute("SELECT * FROM items WHERE key >= ? AND key < ? ORDER BY key", [first, end])
+    return [[key, decode(*stored)] for key, *stored in rows]
 
 
 def put(db: sqlite3.Connection, key: str, value: Any, size: int = 0) -> None:
@@ -35,6 +42,8 @@ def act(db: sqlite3.Connection, request: dict[str, Any]) -> dict[str, Any]:
 
     if verb == "read":
         return {"value": get(db, key)}
+    if verb == "scan":
+        return {"rows": scan(db, request["from"], request["to"])}
     if verb == "write":
         put(db, key, request["value"], size)
     elif verb == "delete":
@@ -52,6 +61,8 @@ def act(db: sqlite3.Connection, request: dict[str, Any]) -> dict[str, Any]:
             kind, key, value = step
             if kind == "r":
                 step[2] = get(db, key)
+            elif kind == "scan":
+                step[2] = scan(db, key, value)
             elif kind == "w":
                 put(db, key, value, size)
             else:
@@ -61,8 +72,8 @@ def act(db: sqlite3.Connection, request: dict[str, Any]) -> dict[str, Any]:
 
 
 def answer(db: sqlite3.Connection, request: dict[str, Any]) -> dict[str, Any]:
-    kinds = {step[0] for step in request.get("txn", [])}
-    only_reads = request["f"] == "read" or kinds == {"r"}
+    kinds = {step[0] for step in request.get("txn", [])} or {request["f"]}
+    only_reads = kinds <= {"read", "r", "scan"}
 
     # SQLite polls for its locks, so a connection could starve. Only with a WAL do readers never wait for the writer.
     with nullcontext() if only_reads and has_wal else turn:

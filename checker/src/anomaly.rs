@@ -115,6 +115,12 @@ kinds! {
     CompactionUndone = "compaction that did not last",
     RevisionGone = "revision gone without a compaction",
 
+    // Scans.
+    KeysOutOfOrder = "keys out of order",
+    KeyScannedTwice = "key scanned twice",
+    KeyOutsideRange = "key outside the range",
+    TornScan = "torn scan",
+
     // Leases and watches.
     KeyOutlivedLease = "key that outlived its lease",
     PutWithRevokedLease = "put with a revoked lease",

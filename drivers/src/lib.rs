@@ -10,7 +10,7 @@ pub mod operator;
 pub mod queue;
 pub mod sql;
 
-pub use protocol::{Act, Answer, Driver, Failure, Greeting, Request, Step, padding, serve};
+pub use protocol::{Act, Answer, Driver, Failure, Greeting, Request, Row, Step, padding, serve};
 
 /// Decides the outcome of a compare-and-set that changed nothing, from a read that followed it.
 ///

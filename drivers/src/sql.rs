@@ -15,10 +15,10 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use self::answers::{changed, number, number_or_list};
+use self::answers::{changed, number, number_or_list, scanned};
 pub use self::statements::Dialect;
 use self::statements::{Statements, Verb};
-use self::template::{USUAL_TABLE, Values, of, table};
+use self::template::{USUAL_TABLE, Values, between, of, table};
 use crate::{
     Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_absence, confirm_mismatch,
 };
@@ -32,6 +32,10 @@ fn random_below(end: u32) -> u32 {
 
 fn next_long_transaction() -> Instant {
     Instant::now() + LONG_EVERY * random_below(1000) / 1000
+}
+
+fn no_scan() -> Refusal {
+    Refusal::Undone("the system file has no client.settings.scan".into())
 }
 
 /// Where to connect, and as whom.
@@ -52,8 +56,8 @@ pub struct Target {
 /// What a server answered to one statement.
 #[derive(Clone, Debug, Default)]
 pub struct Rows {
-    /// Columns of the first row as texts. `None` if there is no row.
-    pub first: Option<Vec<Option<String>>>,
+    /// Columns of each row as texts.
+    pub all: Vec<Vec<Option<String>>>,
     /// Number of rows that the statement changed.
     pub changed: u64,
     /// Warning that came with the answer. A commit with a warning may not be replicated.
@@ -110,7 +114,7 @@ pub struct Client<C> {
 
 impl<C: Connection> Driver for Client<C> {
     const VERBS: &'static [&'static str] = &[
-        "read", "write", "cas", "delete", "txn", "transfer", "status",
+        "read", "write", "cas", "delete", "txn", "transfer", "scan", "status",
     ];
 
     fn new(greeting: &Greeting) -> Result<Self, String> {
@@ -142,6 +146,7 @@ impl<C: Connection> Driver for Client<C> {
         known
             .filter(|verb| has_status || *verb != "status")
             .filter(|verb| self.statements.delete.is_some() || *verb != "delete")
+            .filter(|verb| self.statements.scan.is_some() || *verb != "scan")
             .collect()
     }
 
@@ -204,6 +209,11 @@ impl<C: Connection> Client<C> {
                 number(&rows, self.values(key)).map(Answer::Value)
             }
             Request::Delete { key } => self.delete(statements, key).await,
+            Request::Scan { from, to } => {
+                let verb = statements.scan.as_ref().ok_or_else(no_scan)?;
+                let rows = self.read(verb, &verb.fill(between(from, to))).await?;
+                scanned(&rows, self.value_size).map(Answer::Rows)
+            }
             Request::Write { key, value } => {
                 let texts = statements.write.fill(Values {
                     value: Some(*value),
@@ -233,7 +243,7 @@ impl<C: Connection> Client<C> {
                     return Err(Refusal::Undone(why.into()));
                 };
                 let rows = self.read(verb, &verb.fill(of(""))).await?;
-                let column = |at: usize| rows.first.as_ref()?.get(at)?.clone();
+                let column = |at: usize| rows.all.first()?.get(at)?.clone();
                 let role = column(0).unwrap_or_else(|| "unknown".into());
                 if role == "offline" {
                     return Err(Refusal::Undone("the node is offline".into()));
@@ -351,7 +361,7 @@ impl<C: Connection> Client<C> {
         let mut found = Rows::default();
         for sql in texts {
             let rows = self.run(sql).await?;
-            if rows.first.is_some() || found.first.is_none() {
+            if !rows.all.is_empty() || found.all.is_empty() {
                 found = rows;
             }
         }
@@ -476,9 +486,11 @@ impl<C: Connection> Client<C> {
                 Act::R => self.index_read(statements).unwrap_or(&statements.txn_read),
                 Act::W => &statements.txn_write,
                 Act::Append => &statements.txn_append,
+                Act::Scan => statements.txn_scan.as_ref().ok_or_else(no_scan)?,
             };
             let values = match (&act, value.as_i64()) {
                 (Act::R, _) => of(key),
+                (Act::Scan, _) => between(key, value.as_str().unwrap_or_default()),
                 (Act::W, Some(number)) => Values {
                     value: Some(number),
                     ..self.values(key)
@@ -495,9 +507,10 @@ impl<C: Connection> Client<C> {
             let rows = self.steps(&verb.fill(values)).await?;
             match act {
                 Act::R => *value = number_or_list(&rows, self.values(key))?,
+                Act::Scan => *value = serde_json::json!(scanned(&rows, self.value_size)?),
                 Act::W | Act::Append => changed(&rows)?,
             }
-            has_written |= *act != Act::R;
+            has_written |= !act.only_reads();
             self.pause(has_written).await;
         }
         self.commit(has_written).await?;

@@ -10,7 +10,7 @@ use crate::Step;
 pub const FIELDS: &[&[&str]] = &[
     &["id", "type", "node", "error", "revision", "restart", "path"],
     &["value", "current", "txn", "succeeded", "got", "changes"],
-    &["lease", "ttl_ms", "token", "held"],
+    &["rows", "lease", "ttl_ms", "token", "held"],
     &["role", "term", "position", "leader", "commit", "applied"],
     &["disk_full", "voters", "learners", "settled", "ids"],
     &["vote", "digest", "outgoing", "members_index", "incarnation"],
@@ -18,6 +18,9 @@ pub const FIELDS: &[&[&str]] = &[
 
 /// Value of a read that found bytes which no single write has stored, such as parts of two objects. No workload writes it.
 pub const TORN: i64 = -999_999_999_999;
+
+/// Key that a scan found, and its value. The value is `None` if the database lists only names.
+pub type Row = (String, Option<i64>);
 
 /// Answer of the database.
 #[derive(Clone, Debug, PartialEq)]
@@ -31,6 +34,8 @@ pub enum Answer {
     Mismatch(Option<Option<i64>>),
     /// A transaction happened. These are its steps, with the values that it read.
     Txn(Vec<Step>),
+    /// A scan found these rows, in the order in which the database returned them.
+    Rows(Vec<Row>),
     /// Role of the node (`leader`, `follower` or another word), with its term and the position of its
     /// log if the database has them.
     Status(String, Option<u64>, Option<u64>),
@@ -82,6 +87,7 @@ pub fn to_json(result: Result<Answer, Failure>) -> Value {
         Ok(Answer::Mismatch(None)) => json!({ "type": "mismatch" }),
         Ok(Answer::Mismatch(Some(current))) => json!({ "type": "mismatch", "current": current }),
         Ok(Answer::Txn(steps)) => json!({ "type": "ok", "txn": steps }),
+        Ok(Answer::Rows(rows)) => json!({ "type": "ok", "rows": rows }),
         Ok(Answer::Status(role, term, position)) => {
             json!({ "type": "ok", "role": role, "term": term, "position": position })
         }

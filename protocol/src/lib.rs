@@ -41,7 +41,7 @@ mod library;
 pub mod padding;
 mod request;
 
-pub use answer::{Answer, FIELDS, Failure, TORN, to_json};
+pub use answer::{Answer, FIELDS, Failure, Row, TORN, to_json};
 pub use driver::{Driver, WRONG_SETTINGS, serve};
 pub use greeting::{Greeting, PROTOCOL};
 pub use library::{Library, serve_in_node};

@@ -17,6 +17,7 @@ pub enum Request {
     Write { key: String, value: i64 },
     Cas { key: String, old: Option<i64>, new: i64 },
     Delete { key: String },
+    Scan { from: String, to: String },
     Txn { #[serde(rename = "txn")] steps: Vec<Step> },
     Transfer { from: String, to: String, amount: i64 },
     ConditionalTxn { r#if: Vec<Compare>, then: Vec<Operation>, r#else: Vec<Operation> },
@@ -41,11 +42,12 @@ impl Request {
     pub fn only_reads(&self) -> bool {
         match self {
             Self::Read { .. }
+            | Self::Scan { .. }
             | Self::List { .. }
             | Self::Watch { .. }
             | Self::Status
             | Self::Members => true,
-            Self::Txn { steps } => steps.iter().all(|step| step.0 == Act::R),
+            Self::Txn { steps } => steps.iter().all(|step| step.0.only_reads()),
             Self::ConditionalTxn { then, r#else, .. } => {
                 then.iter().chain(r#else).all(|one| one.0 == Effect::Get)
             }
@@ -54,8 +56,8 @@ impl Request {
     }
 }
 
-/// Step of a transaction, as histories write it: `["r", key, null]`, `["w", key, 5]` or
-/// `["append", key, 5]`.
+/// Step of a transaction, as histories write it: `["r", key, null]`, `["w", key, 5]`,
+/// `["append", key, 5]` or `["scan", from, to]`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step(pub Act, pub String, pub Value);
 
@@ -69,6 +71,16 @@ pub enum Act {
     W,
     /// Appends to a list.
     Append,
+    /// Reads the keys from the step's key up to, but without, the key in its value. The answer has the [rows](crate::Row) in
+    /// place of that value. Only a client with the verb `scan` gets this step.
+    Scan,
+}
+
+impl Act {
+    /// Returns true if the step changes nothing.
+    pub fn only_reads(self) -> bool {
+        matches!(self, Act::R | Act::Scan)
+    }
 }
 
 /// Condition on a key.

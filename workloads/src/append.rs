@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::draw::{self, Keys};
-use crate::generator::{Context, Generator, Next, Once, Request};
+use crate::generator::{Context, Generator, Next, Request, at_every_node};
 use crate::op::{ReadWriteTxn, Step};
 use crate::tables::Tables;
 use crate::{Load, Terms, Workload};
@@ -18,7 +18,7 @@ use crate::{Load, Terms, Workload};
 pub struct Append;
 
 /// Usual maximum number of steps in a transaction.
-const STEPS: u32 = 4;
+pub(crate) const STEPS: u32 = 4;
 
 /// Usual number of elements after which clients leave a list and begin a new one. Each read returns the
 /// whole list, so long ones would slow the database and fill the history.
@@ -89,16 +89,7 @@ pub(crate) fn final_reads(settings: &Load) -> Box<dyn Generator> {
         let keys = numbers.iter().copied().map(lasting);
         ReadWriteTxn(keys.map(Step::Read).collect())
     };
-    let requests = numbers
-        .chunks(together(settings.keys))
-        .flat_map(|numbers| (1..=settings.nodes).map(move |node| (numbers, node)))
-        .map(|(numbers, node)| Request {
-            op: reads(numbers),
-            node: Some(node),
-        });
-    Box::new(Once {
-        requests: requests.collect(),
-    })
+    at_every_node(numbers.chunks(together(settings.keys)).map(reads), settings)
 }
 
 /// Returns the number of transactions that [`final_reads`] produces.

@@ -7,7 +7,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::generator::{Context, Generator, Next, Once, Request};
+use crate::generator::{Context, Generator, Next, Request, at_every_node};
 use crate::op::{Op, ReadWriteTxn, Step};
 use crate::translate::{Translated, translate};
 use crate::{Load, Workload, draw};
@@ -59,13 +59,7 @@ impl Workload for Bank {
     }
 
     fn final_reads_of(&self, load: &Load) -> Box<dyn Generator> {
-        let requests = (1..=load.nodes).map(|node| Request {
-            op: read(&accounts(load)),
-            node: Some(node),
-        });
-        Box::new(Once {
-            requests: requests.collect(),
-        })
+        at_every_node([read(&accounts(load))], load)
     }
 
     fn final_reads_expected_of(&self, load: &Load) -> u64 {

@@ -67,15 +67,19 @@ pub(crate) fn read_everywhere(
     keys: impl Iterator<Item = SmolStr>,
     settings: &Load,
 ) -> Box<dyn Generator> {
-    let nodes = 1..=settings.nodes;
-    let reads = keys.flat_map(|key| nodes.clone().map(move |node| (key.clone(), node)));
-    let request = |(key, node)| Request {
-        op: Op::Read { key },
-        node: Some(node),
-    };
-    Box::new(Once {
-        requests: reads.map(request).collect(),
-    })
+    at_every_node(keys.map(|key| Op::Read { key }), settings)
+}
+
+/// Returns a generator that sends each operation once to each node.
+pub(crate) fn at_every_node(ops: impl IntoIterator<Item = Op>, load: &Load) -> Box<dyn Generator> {
+    let mut requests = VecDeque::new();
+    for op in ops {
+        requests.extend((1..=load.nodes).map(|node| Request {
+            op: op.clone(),
+            node: Some(node),
+        }));
+    }
+    Box::new(Once { requests })
 }
 
 /// Remembers for each open operation why the generator asked for it.

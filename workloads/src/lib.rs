@@ -19,6 +19,8 @@
 //! | `lease` | a lease ends early; a new leader forgets that a lease was renewed; a key that was deleted comes back; a renewal succeeds during the expiry |
 //! | `delete` | a key that was deleted comes back |
 //! | `mix` | transactions overlap and both read the old state; an append happens twice |
+//! | `scan` | a scan misses its last key; a key that was deleted comes back; a scan repeats a key; a scan mixes two states |
+//! | `phantom` | a scan misses its last key; a transaction misses an insert into a range that it has scanned |
 
 pub mod allowances;
 pub mod any_winner;
@@ -43,9 +45,11 @@ pub mod native_lock;
 pub mod native_queue;
 pub mod op;
 pub mod ordered;
+pub mod phantom;
 pub mod queue;
 pub mod register;
 mod revisions;
+pub mod scan;
 pub mod sessions;
 pub mod set;
 mod settings;
@@ -61,7 +65,7 @@ use checker::Checker;
 use allowances::{Allowances, When};
 pub use generator::{Context, Generator, Next, Once, Request};
 pub use op::{Act, Change, Compare, Found, Got, LeaseAct, NO_LEASE, Op, Reply, Step, Transaction};
-pub use op::{ConditionalReply, ConditionalTxn, ReadWriteReply, ReadWriteTxn};
+pub use op::{ConditionalReply, ConditionalTxn, KeyRange, ReadWriteReply, ReadWriteTxn, Row};
 pub use settings::{Load, Settings, Shape, Terms};
 
 /// Kind of load on the database, together with the checks of its histories.
@@ -161,7 +165,7 @@ use follows_load;
 /// All verbs that a workload can need. The client protocol has the same names.
 ///
 /// The length is part of the type, so a later verb needs a list of its own.
-pub const VERBS: [&str; 17] = [
+pub const VERBS: [&str; 18] = [
     "read",
     "write",
     "cas",
@@ -179,6 +183,7 @@ pub const VERBS: [&str; 17] = [
     "release",
     "add",
     "list",
+    "scan",
 ];
 
 /// All workloads.
@@ -199,6 +204,8 @@ pub const WORKLOADS: &[&dyn Workload] = &[
     &native_queue::NativeQueue,
     &native_lock::NativeLock,
     &mix::Mix,
+    &scan::Scans,
+    &phantom::Phantom,
 ];
 
 /// Returns true if a workload uses keys and values, and not the database's own queue or lock.

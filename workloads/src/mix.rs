@@ -299,6 +299,9 @@ fn key(history: &History, operation: &Operation) -> Option<SmolStr> {
     }
     // A transaction is a list of steps, or has three lists, of which the second one is never empty.
     let value = history.argument(operation).to_value();
+    if history.verb(operation) == "scan" {
+        return value[0].as_str().map(SmolStr::from);
+    }
     let first = match value[0][1].as_str() {
         Some(_) if value[0][0].is_string() => &value[0],
         _ => &value[1][0],

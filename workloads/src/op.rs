@@ -38,6 +38,8 @@ pub enum Op {
         /// Key to delete.
         key: SmolStr,
     },
+    /// Reads all keys of a range.
+    Scan(KeyRange),
     /// Runs a conditional transaction, which can use several keys.
     ConditionalTxn(Transaction),
     /// Runs all steps in order, as one transaction.
@@ -83,6 +85,12 @@ pub enum Op {
         act: LockAct,
     },
 }
+
+/// The keys from one key up to, but without, another key, in the order of their bytes.
+pub type KeyRange = std::ops::Range<SmolStr>;
+
+/// Key that a scan found, and its value. The value is `None` if the database lists only names.
+pub type Row = (SmolStr, Option<i64>);
 
 /// Operation of a client on a lease. The database chooses the name of the lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -131,6 +139,8 @@ pub enum Step {
     Write(SmolStr, i64),
     /// Appends to a list.
     Append(SmolStr, i64),
+    /// Reads all registers of a range.
+    Scan(KeyRange),
 }
 
 /// What a step of a transaction read.
@@ -142,6 +152,8 @@ pub enum Found {
     Value(i64),
     /// The elements of a list, oldest first.
     List(Vec<i64>),
+    /// The rows of a scan, in the order in which the database sent them.
+    Rows(Vec<Row>),
 }
 
 /// Transaction that runs one of two lists of operations.
@@ -212,6 +224,8 @@ pub enum Reply {
     },
     /// The database ran all steps of a transaction. These are the results of its reads, in order.
     ReadWrite(Vec<Found>),
+    /// The rows of a scan, in the order in which the database sent them.
+    Rows(Vec<Row>),
     /// The changes that a watch saw, in the order in which the database sent them.
     Changes(Vec<Change>),
     /// The database granted or renewed a lease.
@@ -247,6 +261,7 @@ impl Op {
             Op::Write { .. } => "write",
             Op::Cas { .. } => "cas",
             Op::Delete { .. } => "delete",
+            Op::Scan(_) => "scan",
             ConditionalTxn(_) | ReadWriteTxn(_) => "txn",
             Op::Watch { .. } => "watch",
             Op::Transfer { .. } => "transfer",
@@ -261,8 +276,8 @@ impl Op {
         }
     }
 
-    /// Returns the key, or the prefix of a watch. `None` for a transaction, because it can use several
-    /// keys.
+    /// Returns the key, or the prefix of a watch. `None` for a transaction or a scan, because those can use
+    /// several keys.
     pub fn key(&self) -> Option<&SmolStr> {
         match self {
             Op::Watch { prefix, .. } => Some(prefix),
@@ -273,7 +288,7 @@ impl Op {
             | Op::Queue { key, .. }
             | Op::Lock { key, .. }
             | Op::Lease { key, .. } => Some(key),
-            ConditionalTxn(_) | ReadWriteTxn(_) | Op::Transfer { .. } => None,
+            ConditionalTxn(_) | ReadWriteTxn(_) | Op::Transfer { .. } | Op::Scan(_) => None,
         }
     }
 
@@ -283,6 +298,7 @@ impl Op {
             Op::Read { .. } | Op::Delete { .. } => Value::Null,
             Op::Write { value, .. } => json!(value),
             Op::Cas { old, new, .. } => json!([old, new]),
+            Op::Scan(range) => json!([range.start, range.end]),
             ConditionalTxn(Transaction {
                 compares,
                 then,
@@ -321,10 +337,12 @@ impl Op {
             Step::Read(key) => Step::Read(below(key)),
             Step::Write(key, value) => Step::Write(below(key), value),
             Step::Append(key, value) => Step::Append(below(key), value),
+            Step::Scan(range) => Step::Scan(below(range.start)..below(range.end)),
         };
         match self {
             Op::Read { key } => Op::Read { key: below(key) },
             Op::Delete { key } => Op::Delete { key: below(key) },
+            Op::Scan(range) => Op::Scan(below(range.start)..below(range.end)),
             Op::Write { key, value } => Op::Write {
                 key: below(key),
                 value,
@@ -357,25 +375,34 @@ impl Op {
     /// its outcome is unknown.
     pub fn may_change(&self) -> bool {
         match self {
-            Op::Read { .. } | Op::Watch { .. } => false,
+            Op::Read { .. } | Op::Scan(_) | Op::Watch { .. } => false,
             Op::Write { .. } | Op::Cas { .. } | Op::Delete { .. } | Op::Lease { .. } => true,
             Op::Queue { .. } | Op::Lock { .. } | Op::Transfer { .. } => true,
             ConditionalTxn(asked) => asked.acts().any(|act| !matches!(act, Act::Get(_))),
-            ReadWriteTxn(steps) => steps.iter().any(|step| !matches!(step, Step::Read(_))),
+            ReadWriteTxn(steps) => !steps.iter().all(Step::only_reads),
         }
     }
 }
 
 impl Step {
-    /// Returns a transaction as histories record it: `["r", key, found]`, `["w", key, value]` and
-    /// `["append", key, value]`. `found` has the results of the reads, in order; a missing one is
-    /// `null`.
+    /// Returns true if the step changes nothing. Each such step has a [`Found`] in the reply.
+    pub fn only_reads(&self) -> bool {
+        matches!(self, Step::Read(_) | Step::Scan(_))
+    }
+
+    /// Returns a transaction as histories record it: `["r", key, found]`, `["w", key, value]`,
+    /// `["append", key, value]` and `["scan", from, to, rows]`. `found` has the results of the reads and scans, in order.
+    /// A read without a result has `null`, and such a scan has no rows.
     pub fn record(steps: &[Step], found: &[Found]) -> Value {
         let mut found = found.iter();
         let step = |step: &Step| match step {
             Step::Read(key) => json!(["r", key, found.next().map(Found::value)]),
             Step::Write(key, value) => json!(["w", key, value]),
             Step::Append(key, value) => json!(["append", key, value]),
+            Step::Scan(KeyRange { start, end }) => match found.next() {
+                Some(rows) => json!(["scan", start, end, rows.value()]),
+                None => json!(["scan", start, end]),
+            },
         };
         steps.iter().map(step).collect()
     }
@@ -395,6 +422,7 @@ impl Found {
             Found::Nothing => Value::Null,
             Found::Value(value) => json!(value),
             Found::List(values) => json!(values),
+            Found::Rows(rows) => json!(rows),
         }
     }
 }

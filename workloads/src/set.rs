@@ -8,7 +8,7 @@ use smol_str::{SmolStr, format_smolstr};
 use crate::allowances::{self, Allowances, Reads, When};
 use crate::draw::{self, Keys};
 use crate::elements::Elements;
-use crate::generator::{Context, Generator, Next, Once, Request};
+use crate::generator::{Context, Generator, Next, Request, at_every_node};
 use crate::op::{ReadWriteTxn, Step};
 use crate::{Load, Terms, Workload};
 
@@ -63,16 +63,10 @@ impl Workload for Set {
     /// Reads the first generation of each set, which was last used long ago.
     fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
         let keys = (0..settings.keys).map(|number| key(number, 0));
-        let nodes = 1..=settings.nodes;
-        let requests = keys.flat_map(|key| {
-            nodes.clone().map(move |node| Request {
-                op: ReadWriteTxn(vec![Step::Read(key.clone())]),
-                node: Some(node),
-            })
-        });
-        Box::new(Once {
-            requests: requests.collect(),
-        })
+        at_every_node(
+            keys.map(|key| ReadWriteTxn(vec![Step::Read(key)])),
+            settings,
+        )
     }
 
     fn final_reads_expected_of(&self, settings: &Load) -> u64 {

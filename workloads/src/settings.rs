@@ -2,6 +2,8 @@
 
 use checker::isolation::Model;
 
+use crate::scan::ScanView;
+
 /// Terms on which a history is judged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
@@ -13,6 +15,8 @@ pub struct Terms {
     pub may_be_old: bool,
     /// True if others write to the database, too.
     pub is_shared: bool,
+    /// What a scan outside a transaction sees.
+    pub scans: ScanView,
 }
 
 /// Settings of a run that every workload needs.

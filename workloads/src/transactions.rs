@@ -13,7 +13,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::draw::{self, Keys};
-use crate::generator::{Context, Generator, Next, Once, Open, Request};
+use crate::generator::{Context, Generator, Next, Open, Request, at_every_node};
 use crate::op::{Act, Compare, ConditionalTxn, Got, Transaction};
 use crate::revisions::Renumbered;
 use crate::{Load, Terms, Workload};
@@ -52,22 +52,12 @@ impl Workload for Transactions {
     }
 
     fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
-        let numbers: Vec<usize> = (0..settings.keys).collect();
-        let requests = numbers
-            .chunks(FINAL_TOGETHER)
-            .flat_map(|numbers| (1..=settings.nodes).map(move |node| (numbers, node)))
-            .map(|(numbers, node)| Request {
-                op: ConditionalTxn(Transaction {
-                    then: numbers
-                        .iter()
-                        .map(|number| Act::Get(key(*number)))
-                        .collect(),
-                    ..Transaction::default()
-                }),
-                node: Some(node),
-            })
-            .collect();
-        Box::new(Once { requests })
+        let gets = Vec::from_iter((0..settings.keys).map(key).map(Act::Get));
+        let reads = gets.chunks(FINAL_TOGETHER).map(|gets| Transaction {
+            then: gets.into(),
+            ..Transaction::default()
+        });
+        at_every_node(reads.map(ConditionalTxn), settings)
     }
 
     fn final_reads_expected_of(&self, settings: &Load) -> u64 {

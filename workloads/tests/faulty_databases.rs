@@ -86,6 +86,12 @@ const FOUND: &[(&str, Mistake)] = &[
     ("delete", Mistake::ShowsDeleted(50)),
     ("mix", Mistake::IsSnapshot),
     ("mix", Mistake::AppendsTwice(100)),
+    ("scan", Mistake::ScansMissLast(100)),
+    ("scan", Mistake::ShowsDeleted(500)),
+    ("scan", Mistake::ScansRepeat(100)),
+    ("scan", Mistake::TearsScans),
+    ("phantom", Mistake::ScansMissLast(100)),
+    ("phantom", Mistake::AllowsPhantoms),
 ];
 
 /// Describes a mistake as the crate's documentation does.
@@ -104,6 +110,12 @@ fn words(mistake: Mistake) -> &'static str {
         Mistake::EndsLeasesEarly(_) => "a lease ends early",
         Mistake::ForgetsRenewals(_) => "a new leader forgets that a lease was renewed",
         Mistake::ShowsDeleted(_) => "a key that was deleted comes back",
+        Mistake::ScansMissLast(_) => "a scan misses its last key",
+        Mistake::ScansRepeat(_) => "a scan repeats a key",
+        Mistake::TearsScans => "a scan mixes two states",
+        Mistake::AllowsPhantoms => {
+            "a transaction misses an insert into a range that it has scanned"
+        }
         other => panic!("the manual does not describe {other:?}"),
     }
 }

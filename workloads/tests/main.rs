@@ -11,6 +11,7 @@ mod lost_writes;
 mod memory;
 mod native;
 mod read_after_write;
+mod scans;
 mod sessions;
 mod side_by_side;
 mod watches;

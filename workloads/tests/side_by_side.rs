@@ -26,7 +26,7 @@ fn verdict(workload: &dyn Workload, history: &History) -> Valid {
 fn each_client_of_a_mix_stays_with_its_part_and_the_seeds_reach_all_parts() {
     let mut reached = BTreeSet::new();
 
-    for seed in 0..40 {
+    for seed in 0..60 {
         let world = World {
             operations: if seed == 0 { 20_000 } else { 200 },
             ..World::new(Mistake::None, seed)
@@ -53,7 +53,7 @@ fn each_client_of_a_mix_stays_with_its_part_and_the_seeds_reach_all_parts() {
         );
         reached.extend(parts);
     }
-    assert_eq!(reached.len(), 11, "{reached:?}");
+    assert_eq!(reached.len(), 13, "{reached:?}");
 }
 
 #[test]

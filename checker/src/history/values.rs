@@ -236,7 +236,7 @@ impl<'a> Datum<'a> {
                 let verb = parts.next().and_then(Datum::name);
                 matches!(
                     (verb, length),
-                    (Some("r"), 2) | (Some("r" | "w" | "append"), 3)
+                    (Some("r"), 2) | (Some("r" | "w" | "append" | "scan"), 3) | (Some("scan"), 4)
                 )
             })
         };

@@ -1,14 +1,21 @@
 //! Takes transactions from a recorded [`History`].
 
-use crate::history::{Datum, History, Malformed, Outcome, Process};
+use std::ops::Range;
+
+use crate::history::{Datum, History, Malformed, Outcome, Process, Scan};
 use crate::isolation::builder::{Builder, DIFFERS, Verb};
 use crate::isolation::scalar::{Scalar, Scalars};
 use crate::isolation::shorten::cut;
 use crate::isolation::transactions::{Kind, Transactions};
 
+/// Reason for refusing the reply to a scan.
+const NO_ROWS: &str = "a scan must end with a [key, value] for each key that it found in its range, in ascending order";
+
 /// Returns the transactions of a history. Its events have lists of micro-operations as values, such
 /// as `[["append", "x", 5], ["r", "y", null]]`. Events with different values in the field `key` share neither keys
 /// nor sessions. O(size of the values).
+///
+/// A [`Scan`] becomes a read of each key of the history in its range. A key that its reply lacks reads as absent.
 ///
 /// # Errors
 /// The history contains something else. The error names the event.
@@ -19,6 +26,7 @@ pub fn transactions(history: &History) -> Result<Transactions, Malformed> {
         builder: Builder::default(),
         start: Vec::new(),
         has_parts: None,
+        sorted_keys: None,
         holds_lists: history.initial().list().is_some(),
     };
     let is_append = |op| parts(op).is_ok_and(|(verb, ..)| verb == Verb::Append);
@@ -60,6 +68,8 @@ struct Reader<'a> {
     has_parts: Option<bool>,
     /// True once a register is known to hold a list or a set as its value.
     holds_lists: bool,
+    /// All keys of the history. `None` before the first scan.
+    sorted_keys: Option<Vec<(&'a str, Scalar)>>,
 }
 
 impl Reader<'_> {
@@ -113,6 +123,10 @@ impl Reader<'_> {
 
     fn asked(&mut self, value: Datum<'_>) -> Result<(), String> {
         for op in operations(value)? {
+            if let Some(scan) = Scan::step(op) {
+                self.asked_scan(scan)?;
+                continue;
+            }
             let (verb, key, value) = parts(op)?;
             let key = scalar(self.builder.scalars(), key);
             let value = value.filter(|_| verb != Verb::Read);
@@ -123,12 +137,47 @@ impl Reader<'_> {
         Ok(())
     }
 
-    fn replied(&mut self, places: std::ops::Range<usize>, value: Datum<'_>) -> Result<(), String> {
-        let all = operations(value)?;
-        if all.len() != places.len() {
-            return Err(DIFFERS.into());
+    fn asked_scan(&mut self, scan: Scan<'_>) -> Result<(), String> {
+        let keys = self
+            .sorted_keys
+            .get_or_insert_with(|| sorted_keys(self.history, self.builder.scalars()));
+
+        for (_, key) in scan.select(keys, |(name, _)| name) {
+            self.builder.ask(Verb::Read, *key, Scalar::NULL)?;
         }
-        for (place, op) in places.zip(all) {
+        Ok(())
+    }
+
+    fn replied_scan(&mut self, places: &mut Range<usize>, scan: Scan<'_>) -> Result<(), String> {
+        let keys = self.sorted_keys.as_deref().ok_or(DIFFERS)?;
+        let mut rows = scan.rows().peekable();
+
+        for (name, key) in scan.select(keys, |(name, _)| name) {
+            let place = places.next().ok_or(DIFFERS)?;
+            self.builder.repeats(place, Verb::Read, *key)?;
+
+            match rows.next_if(|(found, _)| found == name) {
+                None => self.builder.replied_null(place),
+                Some((_, value)) if value.is_null() => return Err(NO_ROWS.into()),
+                Some((_, value)) => {
+                    let value = scalar(self.builder.scalars(), value);
+                    self.builder.replied(place, value)?;
+                }
+            }
+        }
+        if rows.next().is_some() || !scan.is_answered() {
+            return Err(NO_ROWS.into());
+        }
+        Ok(())
+    }
+
+    fn replied(&mut self, mut places: Range<usize>, value: Datum<'_>) -> Result<(), String> {
+        for op in operations(value)? {
+            if let Some(scan) = Scan::step(op) {
+                self.replied_scan(&mut places, scan)?;
+                continue;
+            }
+            let place = places.next().ok_or(DIFFERS)?;
             let (verb, key, value) = parts(op)?;
             let key = scalar(self.builder.scalars(), key);
             self.builder.repeats(place, verb, key)?;
@@ -147,6 +196,9 @@ impl Reader<'_> {
                     }
                 }
             }
+        }
+        if !places.is_empty() {
+            return Err(DIFFERS.into());
         }
         Ok(())
     }
@@ -195,6 +247,27 @@ impl Reader<'_> {
         }
         Ok(all)
     }
+}
+
+/// Returns the keys that a step names or a scan has found. A read of any other key says nothing.
+fn sorted_keys<'a>(history: &'a History, scalars: &mut Scalars) -> Vec<(&'a str, Scalar)> {
+    let columns = history.columns();
+    let steps = (0..columns.len()).filter_map(|event| columns.value(event).list());
+
+    let mut names = crate::hash::Set::default();
+    for step in steps.flatten() {
+        match Scan::step(step) {
+            Some(scan) => names.extend(scan.rows().map(|(key, _)| key.as_str())),
+            None => {
+                let key = step.list().and_then(|mut parts| parts.nth(1)?.as_str());
+                names.extend(key.map(smol_str::SmolStr::as_str));
+            }
+        }
+    }
+
+    let mut names = Vec::from_iter(names);
+    names.sort_unstable();
+    Vec::from_iter(names.into_iter().map(|name| (name, scalars.text(name))))
 }
 
 fn scalar(scalars: &mut Scalars, datum: Datum<'_>) -> Scalar {

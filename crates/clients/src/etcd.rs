@@ -21,7 +21,9 @@ use reqwest::{Method, Url};
 use serde_json::{Value, json};
 
 use crate::http::{Http, Outcome, strange};
-use crate::store::{Act, Change, Compare, Got, Lease, Leased, Ran, Store, Transaction, items};
+use crate::store::{
+    Act, Bounds, Change, Compare, Got, Lease, Leased, Pair, Ran, Store, Transaction, items,
+};
 
 /// Errors that etcd returns only before it proposes a request to the cluster.
 ///
@@ -68,6 +70,14 @@ fn got(range: &Value) -> Option<Got> {
         None => None,
         Some(pair) => Some((text(&pair["value"])?, number(&pair["mod_revision"])?)),
     })
+}
+
+fn pairs(range: &Value) -> Option<Vec<Pair>> {
+    range.as_object()?;
+    let pairs = items(&range["kvs"]).iter();
+    pairs
+        .map(|pair| text(&pair["key"]).zip(text(&pair["value"])))
+        .collect()
 }
 
 fn refused(body: &Value) -> Failure {
@@ -248,6 +258,12 @@ impl Store for Etcd {
                 Compare::Value(key, Some(value)) => (key, "VALUE", "value", code(value)),
                 Compare::Value(key, None) => (key, "VERSION", "version", "0".into()),
                 Compare::Revision(key, at) => (key, "MOD", "mod_revision", at.to_string()),
+                Compare::NotAfter((from, to), at) => {
+                    return json!({
+                        "key": code(from), "range_end": code(to),
+                        "target": "MOD", "result": "LESS", "mod_revision": (at + 1).to_string(),
+                    });
+                }
             };
             json!({ "key": code(key), "target": target, "result": "EQUAL", field: value })
         };
@@ -267,6 +283,28 @@ impl Store for Etcd {
         });
         let body = post(http, "kv/txn", request).await?;
         ran(asked, &body).ok_or_else(|| strange(&body))
+    }
+
+    async fn scan(&mut self, http: &mut Http, ranges: &[Bounds]) -> Outcome<(u64, Vec<Vec<Pair>>)> {
+        let mut requests = Vec::from_iter(ranges.iter().map(|(from, to)| {
+            json!({ "key": code(from), "range_end": code(to), "serializable": self.serializable })
+        }));
+
+        let body;
+        let found = if let [only] = &mut requests[..] {
+            body = post(http, "kv/range", only.take()).await?;
+            pairs(&body).map(|pairs| vec![pairs])
+        } else {
+            let steps = requests.iter().map(|one| json!({ "request_range": one }));
+            let request = json!({ "success": steps.collect::<Value>() });
+            body = post(http, "kv/txn", request).await?;
+
+            let replies = items(&body["responses"]).iter();
+            replies.map(|one| pairs(&one["response_range"])).collect()
+        };
+
+        let found = found.filter(|found: &Vec<_>| found.len() == ranges.len());
+        Ok((revision(&body)?, found.ok_or_else(|| strange(&body))?))
     }
 
     async fn watch(&mut self, http: &mut Http, prefix: &str, from: u64) -> Outcome<Vec<Change>> {

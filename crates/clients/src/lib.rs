@@ -6,6 +6,7 @@ mod etcd;
 mod http;
 mod linked;
 mod node;
+mod scans;
 mod store;
 mod verbs;
 

@@ -110,7 +110,7 @@ fn outcome((is_ok, reply): (bool, Value)) -> Outcome<Value> {
 }
 
 impl Store for Node {
-    const VERBS: &[&str] = VERBS.split_at(VERBS.len() - 3).0;
+    const VERBS: &[&str] = VERBS.split_at(VERBS.len() - 4).0;
     const COMMANDS: &str = "snapshot, transfer NAME, add-learner NAME, promote NAME, demote NAME, remove NAME, voters NAME...";
 
     fn new(greeting: &Greeting) -> Result<Node, String> {
@@ -168,6 +168,7 @@ impl Store for Node {
         let compare = |compare: &Compare| match compare {
             Compare::Value(key, value) => json!({ "key": key, "value": value }),
             Compare::Revision(key, at) => json!({ "key": key, "revision": at.saturating_sub(1) }),
+            Compare::NotAfter(..) => unreachable!("the store has no scans"),
         };
         let act = |act: &Act| match act {
             Act::Get(key) => json!({ "op": "get", "key": key }),

@@ -7,11 +7,11 @@ use serde_json::Value;
 
 use crate::http::{Http, Outcome};
 
-/// Verbs of every store, and then the three of locks.
+/// Verbs of every store, and then the four that only etcd has.
 #[rustfmt::skip]
 pub const VERBS: &[&str] = &[
     "read", "write", "cas", "delete", "txn", "conditional-txn", "watch", "lease", "status", "members",
-    "acquire", "renew", "release",
+    "acquire", "renew", "release", "scan",
 ];
 
 /// Value of a key, and the revision that wrote it. `None` if the key is absent.
@@ -20,12 +20,20 @@ pub type Got = Option<(String, u64)>;
 /// Change that a watch saw: revision, key and new value.
 pub type Change = (u64, String, Option<String>);
 
+/// Key that a scan found: its name and its value.
+pub type Pair = (String, String);
+
+/// The first key of a range, and the first key behind the range.
+pub type Bounds = (String, String);
+
 /// Condition of a transaction.
 pub enum Compare {
     /// The key holds this value. `None` if it is absent.
     Value(String, Option<String>),
     /// This revision was the last one that wrote the key. 0 if it is absent.
     Revision(String, u64),
+    /// No key of the range was written after this revision. Only a store with [`Store::scan`] gets it.
+    NotAfter(Bounds, u64),
 }
 
 /// Operation of a transaction.
@@ -128,6 +136,10 @@ pub trait Store: Sized {
         new: String,
     ) -> Outcome<Result<u64, Option<String>>>;
     async fn transact(&mut self, http: &mut Http, asked: &Transaction) -> Outcome<Ran>;
+    /// Reads ranges at one revision. Returns that revision, and the keys of each range in the store's order.
+    async fn scan(&mut self, _: &mut Http, _: &[Bounds]) -> Outcome<(u64, Vec<Vec<Pair>>)> {
+        Err(Failure::unsupported())
+    }
     async fn watch(&mut self, http: &mut Http, prefix: &str, from: u64) -> Outcome<Vec<Change>>;
     async fn lease(&mut self, http: &mut Http, asked: &Lease<'_>) -> Outcome<Leased>;
     /// Executes `acquire`, `renew` or `release`.

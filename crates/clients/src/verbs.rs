@@ -9,6 +9,7 @@ use serde_json::json;
 use crate::Client;
 use crate::decoder::Decoder;
 use crate::http::{Http, Outcome};
+use crate::scans;
 use crate::store::{Act, Compare, Got, Lease, Leased, Store, Transaction};
 
 impl<S: Store> Client<S> {
@@ -43,8 +44,16 @@ impl<S: Store> Client<S> {
                     Err(found) => Answer::Mismatch(Some(read(key, found))),
                 }
             }
+            Request::Scan { from, to } => {
+                let (_, found) = store.scan(http, &[(from.clone(), to.clone())]).await?;
+                Answer::Rows(scans::rows(&found.concat(), decoder))
+            }
             Request::Txn { steps } => {
-                let (done, revision) = optimistic(store, http, steps, decoder).await?;
+                let (done, revision) = if steps.iter().any(|step| step.0 == protocol::Act::Scan) {
+                    scans::transaction(store, http, steps, decoder).await?
+                } else {
+                    optimistic(store, http, steps, decoder).await?
+                };
                 self.revision = revision;
                 Answer::Txn(done)
             }

@@ -9,7 +9,7 @@ use workloads::native_lock::LockAct;
 use workloads::native_queue::QueueAct;
 use workloads::{
     Act, Change, ConditionalReply, ConditionalTxn, Found, Got, LeaseAct, Op, ReadWriteReply,
-    ReadWriteTxn, Reply, Step, Transaction,
+    ReadWriteTxn, Reply, Row, Step, Transaction,
 };
 
 use crate::Features;
@@ -83,6 +83,10 @@ pub fn request(op: &Op) -> Request {
     match *op {
         Op::Read { .. } => Request::Read { key },
         Op::Delete { .. } => Request::Delete { key },
+        Op::Scan(ref range) => Request::Scan {
+            from: range.start.to_string(),
+            to: range.end.to_string(),
+        },
         Op::Write { value, .. } => Request::Write { key, value },
         Op::Cas { old, new, .. } => Request::Cas { key, old, new },
         Op::Transfer {
@@ -225,6 +229,7 @@ pub fn reply(op: &Op, answer: &Value) -> Result<Reply, Error> {
             .map(ReadWriteReply)
             .ok_or_else(strange),
         (Some("ok"), ConditionalTxn(asked)) => conditional(asked, answer).ok_or_else(strange),
+        (Some("ok"), Op::Scan(_)) => rows(&answer["rows"]).map(Reply::Rows).ok_or_else(strange),
         (Some("ok"), Op::Watch { .. }) => changes(&answer["changes"]).ok_or_else(strange),
         (Some("ok"), Op::Lease { act, .. }) => leased(act, answer).ok_or_else(strange),
         (Some("ok"), Op::Write { .. } | Op::Cas { .. } | Op::Delete { .. }) => {
@@ -265,6 +270,10 @@ fn conditional(asked: &Transaction, answer: &Value) -> Option<Reply> {
         got,
         entry: None,
     })
+}
+
+fn rows(list: &Value) -> Option<Vec<Row>> {
+    Vec::deserialize(list).ok()
 }
 
 fn changes(list: &Value) -> Option<Reply> {
@@ -315,8 +324,12 @@ fn found(steps: &[Step], answer: &Value) -> Option<Vec<Found>> {
         return None;
     }
     let reads = steps.iter().zip(answer);
-    let reads = reads.filter(|(step, _)| matches!(step, Step::Read(_)));
-    let read = |(_, answer): (&Step, &Value)| match answer.get(2)? {
+    let reads = reads.filter(|(step, _)| step.only_reads());
+    let read = |(step, answer): (&Step, &Value)| match answer.get(2)? {
+        // Transactions overwrite keys, so a name alone would not say which write the scan saw.
+        list if matches!(step, Step::Scan(_)) => rows(list)
+            .filter(|rows| rows.iter().all(|(_, value)| value.is_some()))
+            .map(Found::Rows),
         Value::Null => Some(Found::Nothing),
         Value::Array(list) => {
             let list = list.iter().map(Value::as_i64);
@@ -389,6 +402,29 @@ mod tests {
         }
         assert_eq!(members(&json!({"type": "ok"})), None);
         assert_eq!(members(&json!({"voters": ["n1", "seven"]})), None);
+    }
+
+    #[test]
+    fn a_scan_keeps_the_order_of_its_rows_and_needs_values_in_a_transaction() {
+        let range: workloads::KeyRange = "a".into().."c".into();
+        let row = |key: &str, value| (SmolStr::from(key), value);
+        let rows = json!([["b", 2], ["a", null]]);
+
+        let alone = Op::Scan(range.clone());
+        let found = Reply::Rows(vec![row("b", Some(2)), row("a", None)]);
+        assert_eq!(
+            reply(&alone, &json!({"type": "ok", "rows": rows})),
+            Ok(found)
+        );
+        assert!(reply(&alone, &json!({"type": "ok"})).is_err());
+
+        let step = ReadWriteTxn(vec![Step::Scan(range)]);
+        let line = json!({"f": "txn", "txn": [["scan", "a", "c"]]});
+        assert_eq!(json!(request(&step)), line);
+        let answer = |rows| reply(&step, &json!({"type": "ok", "txn": [["scan", "a", rows]]}));
+        let found = ReadWriteReply(vec![Found::Rows(vec![row("b", Some(2))])]);
+        assert_eq!(answer(json!([["b", 2]])), Ok(found));
+        assert!(answer(rows).is_err() && answer(json!("c")).is_err());
     }
 
     #[test]

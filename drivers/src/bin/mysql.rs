@@ -35,10 +35,10 @@ impl Mysql {
     async fn query(&mut self, sql: &str) -> Result<Rows, Error> {
         let mut result = self.connection.query_iter(sql).await?;
         let changed = result.affected_rows();
-        let first = result.next().await?.map(columns);
+        let all = result.map(columns).await?;
         result.drop_result().await?;
         Ok(Rows {
-            first,
+            all,
             changed,
             warning: None,
         })
@@ -48,7 +48,7 @@ impl Mysql {
         let rows = self
             .query("SHOW STATUS LIKE 'wsrep_cluster_conf_id'")
             .await?;
-        Ok(rows.first.and_then(|mut row| row.pop()?))
+        Ok(rows.all.into_iter().next().and_then(|mut row| row.pop()?))
     }
 
     /// Returns true if the node has been in touch with its group ever since the connection began.

@@ -86,9 +86,9 @@ impl Connection for Postgres {
         let mut rows = Rows::default();
         for message in messages {
             match message {
-                SimpleQueryMessage::Row(row) if rows.first.is_none() => {
+                SimpleQueryMessage::Row(row) => {
                     let columns = (0..row.len()).map(|at| row.get(at).map(String::from));
-                    rows.first = Some(columns.collect());
+                    rows.all.push(columns.collect());
                 }
                 SimpleQueryMessage::CommandComplete(changed) => rows.changed = changed,
                 _ => {}

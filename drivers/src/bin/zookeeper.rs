@@ -252,6 +252,7 @@ impl ZooKeeper {
                     let text = node.text.take().unwrap_or_default();
                     node.text = Some(format!("{text} {value}"));
                 }
+                Act::Scan => return Err(Failure::unsupported()),
             }
             node.changed |= *act != Act::R;
             results.push(Step(*act, key.clone(), result));

@@ -2,9 +2,9 @@
 
 use serde_json::{Value, json};
 
-use super::template::Values;
+use super::template::{Values, of};
 use super::{Refusal, Rows};
-use crate::padding;
+use crate::{Row, padding};
 
 /// Checks that a write inside a transaction changed a row.
 pub(super) fn changed(rows: &Rows) -> Result<(), Refusal> {
@@ -16,7 +16,7 @@ pub(super) fn changed(rows: &Rows) -> Result<(), Refusal> {
 
 /// Returns the first column of the first row. `None` if there is no row, or if it is `NULL`.
 fn text(rows: &Rows) -> Option<&str> {
-    rows.first.as_ref()?.first()?.as_deref()
+    rows.all.first()?.first()?.as_deref()
 }
 
 /// Returns a register. `None` if the key is absent.
@@ -42,6 +42,21 @@ pub(super) fn number_or_list(rows: &Rows, asked: Values<'_>) -> Result<Value, Re
         }
         _ => Ok(json!(number(rows, asked)?)),
     }
+}
+
+/// Returns the rows of a scan. `size` is that of padded values.
+pub(super) fn scanned(rows: &Rows, size: usize) -> Result<Vec<Row>, Refusal> {
+    let rows = rows.all.iter().map(|columns| match &columns[..] {
+        [Some(key), Some(text), ..] => {
+            let value = parse(text.trim(), Values { size, ..of(key) })?;
+            // A column of the type CHAR pads its texts.
+            Ok((key.trim_end().into(), Some(value)))
+        }
+        _ => Err(Refusal::Undone(format!(
+            "a scan returned {columns:?}: expected a key and a value"
+        ))),
+    });
+    rows.collect()
 }
 
 fn unexpected(text: &str) -> Refusal {

@@ -24,6 +24,7 @@ pub struct Dialect {
 
 const READ: &str = "SELECT value FROM :table WHERE id = :key";
 const DELETE: &str = "DELETE FROM :table WHERE id = :key";
+const SCAN: &str = "SELECT id, value FROM :table WHERE id >= :from AND id < :to ORDER BY id";
 const CAS: &str = "UPDATE items SET value = :new WHERE id = :key AND value = :old";
 const CAS_ABSENT: &str = "INSERT INTO items (id, value) VALUES (:key, :new)";
 
@@ -40,11 +41,13 @@ const SETTINGS: &[&str] = &[
     "cas",
     "cas_absent",
     "delete",
+    "scan",
     "index_read",
     "status",
     "txn_read",
     "txn_write",
     "txn_append",
+    "txn_scan",
     "transfer_read",
     "create_table",
 ];
@@ -60,12 +63,14 @@ pub(super) struct Statements {
     /// Compare-and-set that expects an absent key.
     pub cas_absent: Verb,
     pub delete: Option<Verb>,
+    pub scan: Option<Verb>,
     /// Read through a secondary index.
     pub index_read: Option<Verb>,
     pub status: Option<Verb>,
     pub txn_read: Verb,
     pub txn_write: Verb,
     pub txn_append: Verb,
+    pub txn_scan: Option<Verb>,
     pub transfer_read: Verb,
     pub create_table: Verb,
 }
@@ -84,6 +89,9 @@ impl Statements {
         let verb = |name: &str, setting: &Setting, needed: &[&str], allowed: &[&str]| {
             Verb::new(setting, dialect.escapes, needed, allowed)
                 .map_err(|problem| format!("client.settings.{name}: {problem}"))
+        };
+        let optional = |name: &str, setting: Option<Setting>, needed: &[&str]| {
+            setting.map(|it| verb(name, &it, needed, &[])).transpose()
         };
         let read = setting("read", &Setting::one(READ))?;
         let write = setting("write", &Setting::one(dialect.write))?;
@@ -108,6 +116,13 @@ impl Statements {
         // A file with its own `write` may keep its keys anywhere.
         let usual_delete = (!greeting.settings.contains_key("write")).then(|| Setting::one(DELETE));
         let delete = Setting::read(greeting, "delete")?.or(usual_delete);
+        // So may one with its own reads. Or these take locks, without which a scan would break the file's promises.
+        let has_own = |name: &&str| greeting.settings.contains_key(*name);
+        let is_usual = !["read", "write", "txn_read", "txn_write"]
+            .iter()
+            .any(has_own);
+        let scan = Setting::read(greeting, "scan")?.or(is_usual.then(|| Setting::one(SCAN)));
+        let txn_scan = Setting::read(greeting, "txn_scan")?.or(scan.clone());
         let index_read = Setting::read(greeting, "index_read")?;
         let status = Setting::read(greeting, "status")?;
         let session = Setting::read(greeting, "session")?;
@@ -121,13 +136,11 @@ impl Statements {
                 false => verb("cas", &cas, &["key", "old", "new"], &[])?,
             },
             cas_absent: verb("cas_absent", &absent, &["key", "new"], &["old"])?,
-            delete: delete
-                .map(|delete| verb("delete", &delete, key, &[]))
-                .transpose()?,
-            index_read: index_read
-                .map(|read| verb("index_read", &read, key, &[]))
-                .transpose()?,
-            status: (status.map(|status| verb("status", &status, &[], &[]))).transpose()?,
+            delete: optional("delete", delete, key)?,
+            scan: optional("scan", scan, &["from", "to"])?,
+            txn_scan: optional("txn_scan", txn_scan, &["from", "to"])?,
+            index_read: optional("index_read", index_read, key)?,
+            status: optional("status", status, &[])?,
             txn_read: verb("txn_read", &txn_read, key, &[])?,
             transfer_read: verb("transfer_read", &transfer_read, key, &[])?,
             txn_write: verb("txn_write", &setting("txn_write", &write)?, value, &[])?,

@@ -1,4 +1,4 @@
-//! One statement with the placeholders `:key`, `:value`, `:old`, `:new` and `:table`.
+//! One statement with the placeholders `:key`, `:value`, `:old`, `:new`, `:from`, `:to` and `:table`.
 
 use crate::padding::pad;
 
@@ -61,7 +61,10 @@ impl Template {
 /// Values of the placeholders.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Values<'a> {
+    /// The key, or the first key of a range.
     pub key: &'a str,
+    /// First key behind a range.
+    pub to: &'a str,
     pub value: Option<i64>,
     pub old: Option<i64>,
     pub new: Option<i64>,
@@ -75,6 +78,11 @@ pub(super) fn of(key: &str) -> Values<'_> {
         key,
         ..Values::default()
     }
+}
+
+/// Returns the values for a scan.
+pub(super) fn between<'a>(from: &'a str, to: &'a str) -> Values<'a> {
+    Values { to, ..of(from) }
 }
 
 /// Returns the table of a key: `items_2` for `k3-17.t2`.
@@ -91,7 +99,8 @@ impl Values<'_> {
     /// the column, but not always a number.
     fn get(&self, name: &str, escapes: bool) -> String {
         let number = match name {
-            "key" => return quote(self.key, escapes),
+            "key" | "from" => return quote(self.key, escapes),
+            "to" => return quote(self.to, escapes),
             "table" => return table(self.key),
             "value" => self.value,
             "old" => self.old,

@@ -49,7 +49,7 @@ fn client(settings: Value, answers: Vec<Result<Rows, Refusal>>) -> Client<Script
 
 fn row(value: &str) -> Result<Rows, Refusal> {
     Ok(Rows {
-        first: Some(vec![Some(value.into())]),
+        all: vec![vec![Some(value.into())]],
         ..Rows::default()
     })
 }
@@ -290,4 +290,25 @@ async fn a_long_pause_waits_for_a_transaction_that_has_not_written() {
     assert_eq!(pausing.long_due, began);
     pausing.pause(false).await;
     assert!(began.elapsed() >= pausing.limit / 2 && pausing.long_due > began);
+}
+
+#[tokio::test]
+async fn a_scan_returns_the_rows_in_the_order_of_the_server() {
+    let pair = |key: &str, value: &str| vec![Some(key.into()), Some(value.into())];
+    let found = Ok(Rows {
+        all: vec![pair("b", "2"), pair("a", "1")],
+        ..Rows::default()
+    });
+    let steps = serde_json::from_value(json!([["scan", "a", "c"]])).unwrap();
+
+    let mut usual = client(json!({}), vec![changes(0), found, changes(0)]);
+    let answer = protocol::to_json(usual.act(&Request::Txn { steps }).await);
+    assert_eq!(answer["txn"], json!([["scan", "a", [["b", 2], ["a", 1]]]]));
+    assert_eq!(
+        usual.connection.unwrap().said[1],
+        "SELECT id, value FROM items WHERE id >= 'a' AND id < 'c' ORDER BY id"
+    );
+
+    let locks = json!({"txn_read": "SELECT value FROM items WHERE id = :key FOR UPDATE"});
+    assert!(!client(locks, vec![]).verbs().contains(&"scan"));
 }

@@ -111,6 +111,7 @@ impl Transaction<'_> {
                 list.push(value.clone());
                 self.put(&key, &list.into());
             }
+            Act::Scan => return Err(Failure::unsupported().into()),
         }
         Ok(Step(act, key, value))
     }

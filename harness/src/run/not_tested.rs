@@ -18,6 +18,12 @@ pub(super) fn of(
     let remarks = cluster.protocols().remarks;
     let mut untested = remarks.map_or(Vec::new(), |remarks| remarks.not_tested());
 
+    // A database's own queue or lock has no keys to scan.
+    let uses_keys = workloads::find(&plan.stimulus.workload).is_some_and(workloads::uses_keys);
+    if uses_keys && !plan.for_workload().speaks(workloads::scan::NAME) {
+        untested.push(NotTested::Scans);
+    }
+
     // The user who asks for no faults misses none. A swarm's episode may have none because all nodes are spared.
     if plan.stimulus.nemesis.is_empty() && !plan.is_aimed() {
         return untested;

@@ -69,6 +69,13 @@ pub fn ending(op: &Op, result: Result<Reply, Error>) -> Completion {
             },
             _ => bare(Kind::Info, Some("the answer of a transaction".into())),
         },
+        Ok(Reply::Rows(rows)) => match op {
+            Op::Scan(range) => Completion {
+                value: json!([range.start, range.end, rows]),
+                ..bare(Kind::Ok, None)
+            },
+            _ => bare(Kind::Info, Some("the answer of a scan".into())),
+        },
         Ok(Reply::Changes(changes)) => Completion {
             value: Change::record(&changes),
             ..bare(Kind::Ok, None)

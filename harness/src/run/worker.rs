@@ -83,7 +83,7 @@ pub async fn run(
         // Other operations may leave something in the client, such as a message to acknowledge.
         let is_shared = matches!(
             job.op,
-            Op::Read { .. } | ReadWriteTxn(_) | ConditionalTxn(_)
+            Op::Read { .. } | Op::Scan(_) | ReadWriteTxn(_) | ConditionalTxn(_)
         ) && !job.op.may_change();
         let mut borrowed = purpose.and_then(|purpose| match is_shared {
             true => readers.take(purpose),

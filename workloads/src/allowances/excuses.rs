@@ -72,7 +72,8 @@ impl Access {
             (access.saw).extend(reads.map(|(key, found)| (key.into(), numbers(found))));
         }
         let verb = invocation.f.as_str();
-        access.changes = !access.wrote.is_empty() || !["read", "txn", "watch"].contains(&verb);
+        access.changes =
+            !access.wrote.is_empty() || !["read", "scan", "txn", "watch"].contains(&verb);
         access.saw_more = verb != "read" && Route::of(&invocation) != Route::ReadWrite;
         access
     }

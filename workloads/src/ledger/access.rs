@@ -123,6 +123,20 @@ pub fn writes<'a>(invocation: &'a Event, end: &Event) -> Vec<(&'a str, Effect)> 
     }
 }
 
+/// Of the keys that a scan has found absent, only the first of its range is known here. So no scan seems to have read nothing.
+fn reads_of_step(step: &Value) -> impl Iterator<Item = (&str, &Value)> {
+    const ABSENT: &Value = &Value::Null;
+
+    let first = match step[0].as_str() {
+        Some("r") => Some(&step[2]),
+        Some("scan") if step[3].is_array() && step[3][0][0] != step[1] => Some(ABSENT),
+        _ => None,
+    };
+    let rows = items(&step[3]).iter();
+    let rows = rows.filter_map(|row| Some((row[0].as_str()?, &row[1])));
+    step[1].as_str().zip(first).into_iter().chain(rows)
+}
+
 /// Returns the keys that a successful operation read, each with a number, a list or `null`.
 pub fn reads<'a>(invocation: &'a Event, end: &'a Event) -> Vec<(&'a str, &'a Value)> {
     match Route::of(invocation) {
@@ -130,10 +144,7 @@ pub fn reads<'a>(invocation: &'a Event, end: &'a Event) -> Vec<(&'a str, &'a Val
             .filter(|_| invocation.f == "read")
             .map(|key| (key, &end.value))
             .collect(),
-        Route::ReadWrite => (items(&end.value).iter())
-            .filter(|step| step[0] == "r")
-            .filter_map(|step| Some((step[1].as_str()?, &step[2])))
-            .collect(),
+        Route::ReadWrite => items(&end.value).iter().flat_map(reads_of_step).collect(),
         Route::Conditional => (acts(invocation, end).zip(items(&end.value[2])))
             .filter(|(act, _)| act[0] == "get")
             .filter_map(|(act, got)| Some((act[1].as_str()?, &got[0])))

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use smol_str::SmolStr;
 use workloads::{
-    Act, Change, Compare, ConditionalReply, ConditionalTxn, Found, Got, LeaseAct, Op,
-    ReadWriteReply, ReadWriteTxn, Reply, Step, Transaction,
+    Act, Change, Compare, ConditionalReply, ConditionalTxn, Found, Got, KeyRange, LeaseAct, Op,
+    ReadWriteReply, ReadWriteTxn, Reply, Row, Step, Transaction,
 };
 
 /// Mistake of a database. `None` is a correct one, which does one operation after the other.
@@ -45,6 +45,14 @@ pub enum Mistake {
     IsSnapshot,
     /// Transactions read what is committed when they begin, and write without looking for conflicts.
     IsReadCommitted,
+    /// Every so many scans lack their last key.
+    ScansMissLast(u64),
+    /// Every so many scans have their last key twice.
+    ScansRepeat(u64),
+    /// A scan reads every second key when it begins, and the other keys later.
+    TearsScans,
+    /// Transactions read from a snapshot, and conflict with changes of all keys that they have written or found.
+    AllowsPhantoms,
 }
 
 /// The database refused an operation, which then did not happen.
@@ -219,6 +227,17 @@ impl Database {
                 self.write(key, Stored::Absent);
                 done
             }
+            Op::Scan(range) => {
+                let mut rows = Vec::new();
+                for (position, key) in self.keys_in(range).into_iter().enumerate() {
+                    let stored = match self.mistake {
+                        Mistake::TearsScans if position % 2 == 0 => self.at(&key, snapshot).1,
+                        _ => self.read(&key),
+                    };
+                    rows.push((key, stored));
+                }
+                Ok(Reply::Rows(self.rows(rows)))
+            }
             ConditionalTxn(asked) => Ok(self.transaction(asked)),
             ReadWriteTxn(steps) => self.steps(steps, snapshot),
             Op::Watch { prefix, from } => Ok(Reply::Changes(self.watch(prefix, *from))),
@@ -236,6 +255,27 @@ impl Database {
             }
             Op::Queue { .. } | Op::Lock { .. } => Err(Refused),
         }
+    }
+
+    fn keys_in(&self, range: &KeyRange) -> Vec<SmolStr> {
+        let keys = self.keys.range(range.clone());
+        keys.map(|(key, _)| key.clone()).collect()
+    }
+
+    /// Returns the reply to a scan that has found its keys in these states.
+    fn rows(&mut self, found: Vec<(SmolStr, Stored)>) -> Vec<Row> {
+        let present = found.into_iter().filter_map(|(key, stored)| match stored {
+            Stored::Number(value) => Some((key, Some(value))),
+            _ => None,
+        });
+        let mut rows = Vec::from_iter(present);
+
+        match self.mistake() {
+            Mistake::ScansMissLast(every) if self.errs(every) => _ = rows.pop(),
+            Mistake::ScansRepeat(every) if self.errs(every) => rows.extend(rows.last().cloned()),
+            _ => {}
+        }
+        rows
     }
 
     /// Ends the leases whose time is over.
@@ -399,16 +439,23 @@ impl Database {
     fn steps(&mut self, steps: &[Step], snapshot: u64) -> Result<Reply, Refused> {
         let is_weak = matches!(
             self.mistake(),
-            Mistake::IsSnapshot | Mistake::IsReadCommitted
+            Mistake::IsSnapshot | Mistake::IsReadCommitted | Mistake::AllowsPhantoms
         );
+        let protects_reads = self.mistake == Mistake::AllowsPhantoms;
+        let is_newer = |key: &SmolStr| self.at(key, self.revision).0 > snapshot;
         let changed = |step: &Step| match step {
-            Step::Read(_) => false,
-            Step::Write(key, _) | Step::Append(key, _) => self.at(key, self.revision).0 > snapshot,
+            Step::Read(key) => protects_reads && is_newer(key),
+            Step::Scan(range) => {
+                let mut found = self.keys_in(range);
+                found.retain(|key| self.at(key, snapshot).1 != Stored::Absent);
+                protects_reads && found.iter().any(is_newer)
+            }
+            Step::Write(key, _) | Step::Append(key, _) => is_newer(key),
         };
-        if self.mistake == Mistake::IsSnapshot && steps.iter().any(changed) {
+        if (self.mistake == Mistake::IsSnapshot || protects_reads) && steps.iter().any(changed) {
             return Err(Refused);
         }
-        let writes = steps.iter().any(|step| !matches!(step, Step::Read(_)));
+        let writes = !steps.iter().all(Step::only_reads);
         self.revision += u64::from(writes);
         let (mut found, mut own) = (Vec::new(), BTreeMap::new());
         for step in steps {
@@ -424,6 +471,18 @@ impl Database {
                         Stored::Number(value) => Found::Value(value),
                         Stored::List(all) => Found::List(all),
                     });
+                }
+                Step::Scan(range) => {
+                    let mut rows = Vec::new();
+                    for key in self.keys_in(range) {
+                        let seen = match own.get(&key) {
+                            Some(seen) => Clone::clone(seen),
+                            None if is_weak => self.at(&key, snapshot).1,
+                            None => self.read(&key),
+                        };
+                        rows.push((key, seen));
+                    }
+                    found.push(Found::Rows(self.rows(rows)));
                 }
                 Step::Write(key, value) => {
                     if !(matches!(self.mistake(), Mistake::DoesHalf(every) if !own.is_empty() && self.errs(every)))

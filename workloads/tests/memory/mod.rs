@@ -369,6 +369,10 @@ impl Run<'_> {
                 ),
                 _ => unreachable!("only transactions are answered so"),
             },
+            Some(Ok(Reply::Rows(rows))) => match &op {
+                Op::Scan(range) => (Kind::Ok, json!([range.start, range.end, rows]), None, None),
+                _ => unreachable!("only scans are answered so"),
+            },
             Some(Ok(Reply::Changes(changes))) => (Kind::Ok, Change::record(&changes), None, None),
             Some(Ok(Reply::Leased { lease, ttl_ms, .. })) => {
                 (Kind::Ok, json!([lease, ttl_ms]), None, None)

@@ -11,6 +11,10 @@ use crate::messages::Hello;
 use crate::{Asked, Capabilities, Features};
 use records::faults::Capability;
 use records::plan::layout::MOST_NODES;
+use records::plan::promises::{Promises, ScanView};
+
+/// Drivers whose scans are no snapshots: a listing of S3 has pages, and a cursor of MongoDB yields to writes.
+const SCAN_PER_KEY: [&str; 2] = ["mongodb", "s3"];
 
 /// Computes the capabilities. The client is not asked yet.
 pub(super) fn of(file: &Arc<File>) -> Capabilities {
@@ -84,9 +88,20 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
         problem_with_states: problem_with_states(config),
         checks: config.checks.keys().cloned().collect(),
         upgrades: true,
-        promises: file.config.promises.clone(),
+        promises: promises(config),
         ..Capabilities::default()
     }
+}
+
+/// Returns the promises of the file, with what its driver implies.
+fn promises(config: &super::Config) -> Promises {
+    let driver = config.client.driver.as_deref();
+    let mut promises = config.promises.clone();
+
+    if driver.is_some_and(|driver| SCAN_PER_KEY.contains(&driver)) {
+        promises.scans.get_or_insert(ScanView::PerKey);
+    }
+    promises
 }
 
 fn problem_with_states(config: &super::Config) -> Option<&'static str> {

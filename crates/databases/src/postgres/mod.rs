@@ -88,7 +88,7 @@ impl Postgres {
             lacking: [Capability::Limits, Capability::Memory]
                 .map(|need| (need, why.into()))
                 .into(),
-            verbs: known_verbs(&["read", "write", "cas", "delete", "txn", "transfer"]),
+            verbs: known_verbs(&["read", "write", "cas", "delete", "txn", "transfer", "scan"]),
             features: Asked::new(Box::new(|| Features {
                 pads_values: true,
                 max_value_size: Some(padding::LARGEST),
@@ -504,6 +504,9 @@ fn is_plain(key: &str) -> bool {
 /// Returns an operation as one SQL statement. The same transaction adds every written value to the
 /// journal.
 fn sql(op: &Op, size: usize) -> Option<String> {
+    if let Op::Scan(range) = op {
+        return steps::sql(&Step::Scan(range.clone()), size);
+    }
     let key = op.key()?;
     if !is_plain(key) {
         return None;
@@ -550,6 +553,7 @@ fn reply(op: &Op, answer: &Answer) -> Result<Reply, Error> {
             }
             _ => Err(strange()),
         },
+        (Op::Scan(_), _) => steps::rows(answer).map(Reply::Rows).ok_or_else(strange),
         (_, "INSERT 0 1") => Ok(Reply::Done { entry: None }),
         (Op::Cas { .. }, "INSERT 0 0") => Ok(Reply::Mismatch { current: None }),
         _ => Err(strange()),

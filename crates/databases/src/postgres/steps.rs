@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher as _, RandomState};
 
 use protocol::padding::pad;
-use workloads::{Found, Op, ReadWriteReply, ReadWriteTxn, Reply, Step};
+use workloads::{Found, KeyRange, Op, ReadWriteReply, ReadWriteTxn, Reply, Row, Step};
 
 use crate::postgres::outcome::after;
 use crate::postgres::wire::{Answer, Session};
@@ -13,7 +13,10 @@ use cluster::deployment::Error;
 /// same transaction adds every written value to the journal. `None` if the key could be more than a
 /// key.
 pub(super) fn sql(step: &Step, size: usize) -> Option<String> {
-    let (Step::Read(key) | Step::Write(key, _) | Step::Append(key, _)) = step;
+    let (Step::Read(key)
+    | Step::Write(key, _)
+    | Step::Append(key, _)
+    | Step::Scan(KeyRange { start: key, .. })) = step;
     if !super::is_plain(key) {
         return None;
     }
@@ -29,6 +32,12 @@ pub(super) fn sql(step: &Step, size: usize) -> Option<String> {
             format!("SELECT value FROM items WHERE alias = reverse('{key}')")
         }
         Step::Read(_) => format!("SELECT value FROM items WHERE key = '{key}'"),
+        Step::Scan(KeyRange { end, .. }) if !super::is_plain(end) => return None,
+        Step::Scan(KeyRange { end, .. }) => {
+            format!(
+                "SELECT key, value FROM items WHERE key >= '{key}' AND key < '{end}' ORDER BY key"
+            )
+        }
         Step::Write(_, value) => write(value, pad(key, *value, size), "excluded.value"),
         Step::Append(_, value) => {
             write(value, format!("{value},"), "items.value || excluded.value")
@@ -104,11 +113,12 @@ async fn each(session: &mut Session, steps: &[Step], size: usize) -> Result<Vec<
         let sql =
             sql(step, size).ok_or("a key has other characters than letters, digits and -._")?;
         let answer = query(session, &sql).await?;
-        if let Step::Read(key) = step {
-            found.push(
-                read(key, &answer).ok_or_else(|| format!("an unexpected answer: {answer:?}"))?,
-            );
-        }
+        let result = match step {
+            Step::Read(key) => read(key, &answer),
+            Step::Scan(_) => rows(&answer).map(Found::Rows),
+            Step::Write(..) | Step::Append(..) => continue,
+        };
+        found.push(result.ok_or_else(|| format!("an unexpected answer: {answer:?}"))?);
     }
     Ok(found)
 }
@@ -120,6 +130,15 @@ async fn query(session: &mut Session, sql: &str) -> Result<Answer, String> {
         .map_err(|error| match after(error) {
             Error::Definite(why) | Error::Indefinite(why) => why,
         })
+}
+
+/// Reads the answer to a scan. `None` if a row lacks its key or its value.
+pub(super) fn rows(answer: &Answer) -> Option<Vec<Row>> {
+    let rows = answer.rows.iter().map(|row| match &row[..] {
+        [Some(key), Some(text)] => Some((key.into(), Some(clients::number(key, text.as_bytes())))),
+        _ => None,
+    });
+    rows.collect()
 }
 
 fn read(key: &str, answer: &Answer) -> Option<Found> {

@@ -110,7 +110,7 @@ impl Swarm {
         if ["watch", "mix"].contains(&workload) && can.keeps_watches {
             load.open_watches |= rng.random_bool(0.85);
         }
-        if !["append", "wr", "mix"].contains(&workload) {
+        if !["append", "wr", "phantom", "mix"].contains(&workload) {
             return;
         }
         // Inserts and updates take other ways through a database, and so do small and new tables.
@@ -125,7 +125,7 @@ impl Swarm {
 
         // An operator's tasks know only the table of the system file.
         let has_tasks = plan.stimulus.nemesis.iter().any(|name| self.is_task(name));
-        if can.has_tables && !has_tasks {
+        if can.has_tables && !has_tasks && workload != "phantom" {
             load.tables = load.tables.or(one([None, Some(3)], rng));
             load.keys_per_table = load
                 .keys_per_table

@@ -40,8 +40,8 @@ fn lowest_rate(time: Duration) -> f64 {
 /// Returns the largest size for a workload, if the database takes values up to `limit`.
 pub fn largest(workload: &str, limit: usize) -> usize {
     match workload {
-        // Many parts share the rate, a late watch gets all that it missed at once, and lists are not padded.
-        "mix" | "watch" | "lease" | "append" | "set" => limit.min(BEYOND_PAGE),
+        // Many parts share the rate, a late watch gets all that it missed at once, lists are not padded, and a scan returns many values.
+        "mix" | "watch" | "lease" | "append" | "set" | "scan" | "phantom" => limit.min(BEYOND_PAGE),
         // One request has up to eight values.
         "wr" | "transactions" | "bank" => limit.div_ceil(4),
         _ => limit.min(LARGEST),

@@ -42,14 +42,21 @@ const ROUND: usize = 32;
 
 /// Workloads that come more often than others. In a mix, each fault meets all verbs. But a race within one verb needs all
 /// clients on few keys, so some episodes have one workload.
-const WORKLOADS: [(&str, u32); 4] = [
+const WORKLOADS: [(&str, u32); 5] = [
     (mix::NAME, 60),
     ("register", 10),
     ("append", 6),
     ("delete", 3),
+    ("scan", 3),
 ];
 /// The same for episodes without faults, which search for mistakes in the isolation of transactions.
-const WITHOUT_FAULTS: [(&str, u32); 4] = [("append", 24), ("wr", 4), ("register", 4), ("mix", 4)];
+const WITHOUT_FAULTS: [(&str, u32); 5] = [
+    ("append", 24),
+    ("phantom", 8),
+    ("wr", 4),
+    ("register", 4),
+    ("mix", 4),
+];
 /// The same for catch-ups, which need many writes for little CPU time.
 const DURING_CATCH_UPS: [(&str, u32); 2] = [("register", 40), (mix::NAME, 20)];
 /// Most clients of a database whose clients are processes. Servers often accept only a hundred connections.

@@ -299,6 +299,7 @@ impl Plan {
             is_model_named: contract.consistency_model.is_some(),
             may_be_old: contract.reads_anywhere,
             is_shared: self.stimulus.commands.is_some(),
+            scans: self.promised().scans.unwrap_or_default(),
         }
     }
 

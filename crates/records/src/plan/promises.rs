@@ -8,6 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use workloads::allowances::Allowances;
 pub use workloads::allowances::{Conflicts, Reads, When};
 use workloads::ledger::Ledger;
+pub use workloads::scan::ScanView;
 use workloads::sessions::{Guarantee, Sessions};
 
 use crate::faults::damage::DamagePatterns;
@@ -56,6 +57,10 @@ pub struct Promises {
     /// When a compare-and-set may get a mismatch although its condition is true.
     #[serde(skip_serializing_if = "is_never")]
     pub spurious_mismatches: When,
+    /// What a scan outside a transaction sees: all keys at one moment (`snapshot`), or each key at any moment of the scan
+    /// (`per-key`). The default is `per-key` for the drivers `mongodb` and `s3`, and otherwise `snapshot`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scans: Option<ScanView>,
     /// When a queue may deliver a message again.
     pub duplicates: When,
     /// When two consumers may both acknowledge the same message, if both received it before either acknowledged it.
@@ -160,6 +165,7 @@ impl Promises {
         // Each read of a winner is stale from the point of view of the write that has lost.
         if self.conflicts.are_allowed() {
             promises.stale_reads = When::Always;
+            promises.scans = Some(ScanView::PerKey);
         }
 
         // The other checks allow any stale read then, and the check `sessions` limits them.

@@ -69,6 +69,8 @@ pub enum NotTested {
         /// Its name.
         name: StatusRule,
     },
+    /// The client cannot read a range of keys.
+    Scans,
     /// The database did not take the old data.
     OldData,
     /// After the first fault, reads or writes succeeded only once the load had ended.
@@ -254,6 +256,7 @@ impl NotTested {
                 ("the invariant ", name.to_string(), name.why_untested())
             }
             NotTested::IoErrors { reason } => ("", "I/O errors".into(), reason),
+            NotTested::Scans => ("", "scans".into(), "the client lacks the verb scan"),
             NotTested::OldData => ("", "old data".into(), "a run could not load it"),
             NotTested::UnderFaults { name } => (
                 "",

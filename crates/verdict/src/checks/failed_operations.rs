@@ -48,13 +48,13 @@ pub(super) fn point_out(
 
 fn is_failed_change(history: &History, operation: &Operation) -> bool {
     let only_reads = || match history.verb(operation).as_str() {
-        "read" | "watch" => true,
+        "read" | "scan" | "watch" => true,
         // A delete has no value of its own. Any lost write looks as if one had taken effect.
         "delete" => true,
         // No violation of a lock rests on one of these having failed.
         "acquire" | "renew" | "release" => true,
         _ => (history.argument(operation).to_value().as_array())
-            .is_some_and(|steps| steps.iter().all(|step| step[0] == "r")),
+            .is_some_and(|steps| steps.iter().all(|step| step[0] == "r" || step[0] == "scan")),
     };
     operation.outcome == Outcome::Fail && !only_reads()
 }

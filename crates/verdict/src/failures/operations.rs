@@ -285,6 +285,7 @@ pub fn words(operation: &Involved) -> String {
     let arguments = match (&operation.value, f) {
         (answer, "read") if ended_ok => format!("{f} → {}", value(answer)),
         (_, "read") => f.to_string(),
+        (Value::Array(parts), "scan") => scan(parts),
         (Value::Null, "consume") if ended_ok => format!("{f} → no message"),
         (Value::Array(all), "txn") if all.iter().all(|step| step[0].is_string()) => {
             steps(all, ended_ok)
@@ -301,6 +302,12 @@ pub fn words(operation: &Involved) -> String {
     }
 }
 
+/// Describes a scan by its bounds and, if it has a reply, its rows.
+fn scan(parts: &[Value]) -> String {
+    let labels = ["scan from", " to", " →"].iter().zip(parts);
+    String::from_iter(labels.map(|(label, part)| format!("{label} {}", value(part))))
+}
+
 /// Describes the steps of a transaction on lists or registers: `read k1 → [1, 2], append 3 to k2`.
 fn steps(steps: &[Value], is_answered: bool) -> String {
     let describe = |step: &Value| {
@@ -309,6 +316,7 @@ fn steps(steps: &[Value], is_answered: bool) -> String {
             "r" if is_answered => format!("read {key} → {argument}"),
             "r" => format!("read {key}"),
             "w" => format!("write {argument} to {key}"),
+            "scan" => scan(&step.as_array().map_or(&[][..], Vec::as_slice)[1..]),
             verb => format!("{verb} {argument} to {key}"),
         }
     };

@@ -21,7 +21,7 @@ fn figures_of(samples: &Samples<'_>) -> Figures {
 
 /// Returns the figures of operations that only read, and those of all others. O(n log n).
 pub fn figures(history: &History) -> (Figures, Figures) {
-    let reads = Samples::only(history, |verb| verb == "read");
-    let writes = Samples::only(history, |verb| verb != "read");
+    let reads = Samples::only(history, |verb| matches!(verb, "read" | "scan"));
+    let writes = Samples::only(history, |verb| !matches!(verb, "read" | "scan"));
     (figures_of(&reads), figures_of(&writes))
 }

@@ -18,7 +18,7 @@ const WRITING_STEPS: [&str; 6] = ["append", "w", "put", "delete", "attach", "rev
 /// Returns true if an operation with this verb changes nothing. Only for a transaction, its `steps` decide.
 pub fn only_reads(verb: &str, steps: impl FnOnce() -> Value) -> bool {
     match verb {
-        "read" | "watch" => true,
+        "read" | "scan" | "watch" => true,
         "txn" => {
             let steps = steps();
             !WRITING_STEPS.iter().any(|step| mentions(&steps, step))

@@ -2,7 +2,7 @@
 //! there. Each key is a document of the collection `ordeal.keys`, with its number in `value` or its list in
 //! `list`. A router of a sharded cluster calls itself the primary.
 //!
-//! `cas` is an `update` with the expected value in its filter. `txn` uses read concern `snapshot`, so write skew is
+//! `cas` is an `update` with the expected value in its filter, and `scan` a `find` on a range of `_id`. `txn` uses read concern `snapshot`, so write skew is
 //! allowed. `status` uses `hello`. MongoDB's library may retry a commit, even with retries off. The server recognizes
 //! the transaction and [commits it once][transactions].
 //!
@@ -25,7 +25,7 @@ mod replies;
 use std::time::Duration;
 
 use drivers::{
-    Act, Answer, Driver, Failure, Greeting, Request, Step, confirm_absence, confirm_mismatch,
+    Act, Answer, Driver, Failure, Greeting, Request, Row, Step, confirm_absence, confirm_mismatch,
     operator, padding,
 };
 use mongodb::bson::{Bson, Document, doc};
@@ -37,7 +37,7 @@ use mongodb::{Client, ClientSession, Collection};
 use serde_json::Value;
 use tokio::net::TcpStream;
 
-use self::replies::{DUPLICATE_KEY, code, failure, leads, number, role, stored};
+use self::replies::{DUPLICATE_KEY, code, failure, leads, number, role, row, stored};
 
 /// Usual name of the replica set, as `--replSet` in the system file has it.
 const NAME: &str = "ordeal";
@@ -75,7 +75,7 @@ struct MongoDb {
 
 impl Driver for MongoDb {
     const VERBS: &'static [&'static str] = &[
-        "read", "write", "cas", "delete", "txn", "status", "members", "setup",
+        "read", "write", "cas", "delete", "scan", "txn", "status", "members", "setup",
     ];
 
     fn new(greeting: &Greeting) -> Result<MongoDb, String> {
@@ -220,6 +220,9 @@ impl MongoDb {
                     .await
                     .map(Answer::Txn)
             }
+            Request::Scan { from, to } => {
+                scan(&keys, &mut session, from, to).await.map(Answer::Rows)
+            }
             other => single(&keys, &mut session, other, &self.greeting).await,
         };
         if self.is_causal {
@@ -352,6 +355,22 @@ fn field(key: &str, number: i64, size: usize) -> Bson {
     } else {
         padding::pad(key, number, size).into()
     }
+}
+
+/// Returns the filter for the keys from `from` up to, but without, `to`.
+fn between(from: &str, to: &str) -> Document {
+    doc! { "_id": { "$gte": from, "$lt": to } }
+}
+
+async fn scan(keys: &Collection<Document>, session: &mut ClientSession, from: &str, to: &str) -> Result<Vec<Row>, Failure> {
+    let find = keys.find(between(from, to)).sort(doc! { "_id": 1 });
+    let mut cursor = find.session(&mut *session).await.map_err(failure)?;
+
+    let mut rows = Vec::new();
+    while cursor.advance(session).await.map_err(failure)? {
+        rows.push(row(&cursor.deserialize_current().map_err(failure)?)?);
+    }
+    Ok(rows)
 }
 
 /// Executes an operation on one document.
@@ -501,6 +520,18 @@ async fn transaction(
                 let found = keys.find_one(this).session(&mut *session).await;
                 let found = found.map_err(undone)?;
                 results.push(Step(Act::R, key.clone(), stored(found.as_ref())?));
+                continue;
+            }
+            Act::Scan => {
+                let find = keys.find(between(key, value.as_str().unwrap_or_default()));
+                let find = find.sort(doc! { "_id": 1 }).session(&mut session);
+                let mut cursor = find.await.map_err(undone)?;
+
+                let mut rows = Vec::new();
+                while cursor.advance(&mut session).await.map_err(undone)? {
+                    rows.push(row(&cursor.deserialize_current().map_err(undone)?)?);
+                }
+                results.push(Step(Act::Scan, key.clone(), serde_json::json!(rows)));
                 continue;
             }
             Act::W => doc! { "$set": { "value": amount.map(|number| field(key, number, size)) } },

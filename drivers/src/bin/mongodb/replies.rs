@@ -1,6 +1,6 @@
 //! What the replies of MongoDB mean.
 
-use drivers::{Answer, Failure, padding};
+use drivers::{Answer, Failure, Row, padding};
 use mongodb::bson::{Bson, Document, Timestamp};
 use mongodb::error::{Error, ErrorKind, WriteFailure};
 use serde_json::{Value, json};
@@ -46,6 +46,12 @@ pub fn stored(document: Option<&Document>) -> Result<Value, Failure> {
         )),
         Err(_) => Ok(json!(number(document)?)),
     }
+}
+
+/// Returns a document as the row of a scan.
+pub fn row(document: &Document) -> Result<Row, Failure> {
+    let key = document.get_str("_id").unwrap_or_default();
+    Ok((key.into(), Some(number(document)?)))
 }
 
 pub fn number(document: &Document) -> Result<i64, Failure> {

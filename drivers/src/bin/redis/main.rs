@@ -302,6 +302,7 @@ impl Redis {
                     all.cmd("SET").arg(key).arg(stored)
                 }
                 Act::Append => all.cmd("APPEND").arg(key).arg(format!(" {value}")),
+                Act::Scan => return Err(Failure::unsupported()),
             };
         }
         let writes = steps.iter().filter(|step| step.0 != Act::R);

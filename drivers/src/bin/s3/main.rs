@@ -6,6 +6,7 @@
 //! | `write` | `PutObject`, or a multipart upload |
 //! | `cas` | `GetObject` for the ETag, then a write with `If-Match`; for an absent key only a write with `If-None-Match` |
 //! | `add`, `list` | `PutObject`, `ListObjectsV2` |
+//! | `scan` | `ListObjectsV2` with `start-after`. The rows have only names |
 //!
 //! A write is *not done* if the request that would make it visible was never sent, or if its condition failed:
 //! <https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html>. After any other error, a 503 too,
@@ -56,7 +57,9 @@ struct Found {
 }
 
 impl Driver for S3 {
-    const VERBS: &[&str] = &["read", "write", "cas", "delete", "add", "list", "setup"];
+    const VERBS: &[&str] = &[
+        "read", "write", "cas", "delete", "add", "list", "scan", "setup",
+    ];
 
     fn new(greeting: &Greeting) -> Result<S3, String> {
         greeting.only(&SETTINGS)?;
@@ -112,6 +115,10 @@ impl Driver for S3 {
                 self.write(&name, *value, Shape::SMALLEST, None).await
             }
             Request::List { key } => self.list(key).await,
+            Request::Scan { from, to } => {
+                let names = self.store.scan(from, to).await?.into_iter();
+                Ok(Answer::Rows(names.map(|name| (name, None)).collect()))
+            }
             Request::Setup => {
                 let result = self.set_up().await;
                 // Its uploads are meant to be refused, so they show no working path.

@@ -19,6 +19,8 @@ pub const NOT_IMPLEMENTED: &str = "NotImplemented";
 
 /// Names in one page of a listing. A full set takes several pages.
 const PAGE: usize = 40;
+/// Names in the first page of a scan, whose range has few keys.
+const FIRST_PAGE_OF_SCAN: usize = 4;
 /// Most pages of a listing.
 const MOST_PAGES: usize = 1000;
 
@@ -233,7 +235,30 @@ impl Store {
 
     /// Returns the names of all objects that begin with `prefix`.
     pub async fn list(&mut self, prefix: &str) -> Result<Vec<String>, Failure> {
-        let mut names = Vec::new();
+        self.pages(prefix, None).await
+    }
+
+    /// Returns the names from `from` up to, but without, `to`, in the order of the server.
+    pub async fn scan(&mut self, from: &str, to: &str) -> Result<Vec<String>, Failure> {
+        let pairs = from.chars().zip(to.chars());
+        let shared = pairs.take_while(|(one, other)| one == other);
+        let prefix = String::from_iter(shared.map(|(letter, _)| letter));
+
+        // S3 has no inclusive start and no end, so the listing is wider than the range.
+        let before = &from[..from.floor_char_boundary(from.len().saturating_sub(1))];
+        let mut names = self.pages(&prefix, Some((before, to))).await?;
+        names.retain(|name| (from..to).contains(&name.as_str()));
+        Ok(names)
+    }
+
+    /// Lists the names that begin with `prefix`. With `bounds`, the listing begins after the first name, and ends with the
+    /// page that reaches the second name.
+    async fn pages(
+        &mut self,
+        prefix: &str,
+        bounds: Option<(&str, &str)>,
+    ) -> Result<Vec<String>, Failure> {
+        let mut names: Vec<String> = Vec::new();
         let mut token: Option<String> = None;
 
         for _ in 0..MOST_PAGES {
@@ -243,6 +268,9 @@ impl Store {
             if let Some(token) = token {
                 self.path = Some("listing of several pages");
                 list.with_continuation_token(token);
+            } else if let Some((after, _)) = bounds {
+                list.with_start_after(after);
+                list.with_max_keys(FIRST_PAGE_OF_SCAN);
             }
 
             let reply = send(&mut self.http, list, None, Bytes::new()).await;
@@ -252,7 +280,8 @@ impl Store {
 
             names.extend(page.contents.into_iter().map(|object| object.key));
             token = page.next_continuation_token;
-            if token.is_none() {
+            let last = names.last().zip(bounds);
+            if token.is_none() || last.is_some_and(|(last, (_, end))| last.as_str() >= end) {
                 return Ok(names);
             }
         }

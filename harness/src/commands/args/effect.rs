@@ -200,18 +200,20 @@ pub fn idle(
 
 /// Returns the flags that shape operations which the workload does not have.
 fn of_workload(workload: &str) -> impl Iterator<Item = Idle> {
-    let of_steps = [
-        "txn-length",
-        "writes-per-key",
-        "txn-pause",
-        "tables",
-        "keys-per-table",
+    const WITH_STEPS: &[&str] = &["append", "wr", "phantom"];
+    const WITH_TABLES: &[&str] = &["append", "wr"];
+
+    let flags = [
+        ("txn-length", WITH_STEPS),
+        ("writes-per-key", WITH_STEPS),
+        ("txn-pause", WITH_STEPS),
+        ("tables", WITH_TABLES),
+        ("keys-per-table", WITH_TABLES),
+        ("open-watches", &["watch"]),
     ];
-    let flags = (of_steps
+    let idle = flags
         .into_iter()
-        .map(|flag| (flag, ["append", "wr"].as_slice())))
-    .chain([("open-watches", ["watch"].as_slice())]);
-    let idle = flags.filter(move |(_, users)| workload != "mix" && !users.contains(&workload));
+        .filter(move |(_, users)| workload != "mix" && !users.contains(&workload));
     idle.map(|(flag, users)| Idle {
         flag,
         why: format!("it needs --workload {} or mix", users.join(", ")),
@@ -242,7 +244,7 @@ fn of_system(args: &RunArgs, plan: &Plan, system: &dyn Database, in_all_modes: b
         let why = "bugs are planted in a build of Ordeal's own, not in --binary";
         add("bug", why.into(), true);
     }
-    if !["append", "wr", "mix"].contains(&plan.stimulus.workload.as_str()) {
+    if !["append", "wr", "phantom", "mix"].contains(&plan.stimulus.workload.as_str()) {
         let why = format!("{} has no isolation level to check", plan.stimulus.workload);
         add("consistency-model", why, false);
     }

@@ -41,11 +41,11 @@ pub struct LoadArgs {
     /// Pad values and messages to this many bytes, if the client supports padding. Reads then check every byte.
     #[arg(long, value_name = "BYTES", allow_negative_numbers = true, value_parser = whole::<usize>(1, protocol::padding::LARGEST as _), hide_short_help = true)]
     pub value_size: Option<usize>,
-    /// Maximum number of reads and writes in a transaction of the workloads append and wr [default: 4].
+    /// Maximum number of reads and writes in a transaction of the workloads append, wr and phantom [default: 4].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 100), hide_short_help = true)]
     pub txn_length: Option<u32>,
-    /// Number of writes after which the workloads append and wr move on to a new key [default: 64 for append; wr keeps
-    /// its keys].
+    /// Number of writes after which the workloads append, wr and phantom move on to a new key [default: 64 for append, 1
+    /// for phantom; wr keeps its keys].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u32>(1, 10_000), hide_short_help = true)]
     pub writes_per_key: Option<u32>,
     /// Make transactions overlap more: pause after a quarter of their reads and writes, for this long on average. The

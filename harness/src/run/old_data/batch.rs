@@ -69,7 +69,7 @@ pub(super) fn values(reply: Reply) -> Option<Vec<Option<i64>>> {
     let of_step = |found: Found| match found {
         Found::Nothing => Some(None),
         Found::Value(value) => Some(Some(value)),
-        Found::List(_) => None,
+        Found::List(_) | Found::Rows(_) => None,
     };
 
     match reply {

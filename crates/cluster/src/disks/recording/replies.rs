@@ -90,8 +90,9 @@ fn keys_of(op: &Op) -> Vec<String> {
     let Op::ReadWriteTxn(steps) = op else {
         return Vec::from_iter(op.key().map(ToString::to_string));
     };
-    let keys = steps.iter().map(|step| match step {
-        Step::Read(key) | Step::Write(key, _) | Step::Append(key, _) => key.to_string(),
+    let keys = steps.iter().filter_map(|step| match step {
+        Step::Read(key) | Step::Write(key, _) | Step::Append(key, _) => Some(key.to_string()),
+        Step::Scan(_) => None,
     });
     keys.collect()
 }
@@ -124,7 +125,7 @@ impl Census {
             Op::Cas { key, new, .. } => (key, *new),
             Op::ReadWriteTxn(steps) => steps.iter().rev().find_map(|step| match step {
                 Step::Write(key, value) | Step::Append(key, value) => Some((key, *value)),
-                Step::Read(_) => None,
+                Step::Read(_) | Step::Scan(_) => None,
             })?,
             _ => return None,
         };

@@ -76,18 +76,18 @@ impl Loss {
 
             StaleRead | StaleFinalRead | HalfTransaction | WriteSkew | VanishedTransaction
             | FracturedRead | GSingle | GNonadjacent | G2Item | DifferentCopies
-            | DivergedReplicas => Loss::Unlikely,
+            | DivergedReplicas | TornScan => Loss::Unlikely,
 
             FutureValue | UnwrittenValue | ReadOfFailedWrite | CircularCas | UnwrittenText
             | ReorderedTexts | UnappendedEntry | ReorderedEntries | ElementReadTwice
-            | ReadOfUnaddedElement | LateElement | DuplicatedElement | InventedElement
-            | CountedTooMuch | WrongSum | DuplicateId | UnexpectedAccount | MissingBalance
-            | NegativeBalance | WrongTotal | TookNeverPut | TookTooEarly | NotLifo
-            | NotSmallestFirst | UnexpectedMessage | DuplicateDelivery | ReorderedMessage
-            | TooManyHeld | ExpiredHolder | TransactionDoneTwice | RevisionGone | InventedValue
-            | RepeatedChange | MissedFirstDelete | ReorderedChange | GarbageRead
-            | DuplicateElements | AbortedRead | IntermediateRead | DirtyUpdate | FutureRead
-            | Internal | G0 | G1c => Loss::Impossible,
+            | KeysOutOfOrder | KeyScannedTwice | KeyOutsideRange | ReadOfUnaddedElement
+            | LateElement | DuplicatedElement | InventedElement | CountedTooMuch | WrongSum
+            | DuplicateId | UnexpectedAccount | MissingBalance | NegativeBalance | WrongTotal
+            | TookNeverPut | TookTooEarly | NotLifo | NotSmallestFirst | UnexpectedMessage
+            | DuplicateDelivery | ReorderedMessage | TooManyHeld | ExpiredHolder
+            | TransactionDoneTwice | RevisionGone | InventedValue | RepeatedChange | MissedFirstDelete
+            | ReorderedChange | GarbageRead | DuplicateElements | AbortedRead
+            | IntermediateRead | DirtyUpdate | FutureRead | Internal | G0 | G1c => Loss::Impossible,
         }
     }
 

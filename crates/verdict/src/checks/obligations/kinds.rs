@@ -54,7 +54,7 @@ impl Access {
         let columns = history.columns();
 
         match columns.verb(operation.invoke()).as_str() {
-            "read" | "watch" => self == Access::Read,
+            "read" | "scan" | "watch" => self == Access::Read,
             "txn" => self.is_among(&columns.value(operation.invoke()).to_value()),
             _ => self == Access::Write,
         }
@@ -63,7 +63,7 @@ impl Access {
     /// Each step of a transaction is a list that begins with its name.
     fn is_among(self, steps: &Value) -> bool {
         match steps[0].as_str() {
-            Some("r" | "get") => self == Access::Read,
+            Some("r" | "scan" | "get") => self == Access::Read,
             Some("w" | "append" | "put" | "delete") => self == Access::Write,
             _ => steps
                 .as_array()

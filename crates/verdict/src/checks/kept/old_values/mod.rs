@@ -319,7 +319,8 @@ impl Failovers<'_> {
         let before = operations.partition_point(|one| one.invoke() < read.invoke);
         (operations[..before].iter().rev())
             .take_while(|one| self.time_ns(one.invoke()) > from_ns)
-            .filter(|one| one.outcome == Outcome::Ok && history.verb(one) != "read")
+            .filter(|one| one.outcome == Outcome::Ok)
+            .filter(|one| !["read", "scan"].contains(&history.verb(one).as_str()))
             .any(|one| one.complete() < Some(read.invoke) && node(history, one) == read.node)
     }
 }

@@ -116,7 +116,8 @@ impl Examination<'_> {
         let history = &self.bench.first.run().history;
         let operations = history.operations().iter();
         let writes = operations
-            .filter(|it| it.outcome == checker::Outcome::Ok && history.verb(it) != "read")
+            .filter(|it| it.outcome == checker::Outcome::Ok)
+            .filter(|it| !["read", "scan"].contains(&history.verb(it).as_str()))
             .count();
         // The step may have come just before the crash, and a recovery may begin its count anew.
         self.choice
