@@ -126,6 +126,30 @@ fn many_writes_to_a_node_that_is_cut_off_leave_clients_for_the_majority() {
 }
 
 #[test]
+#[ignore = "a live run"]
+fn live_writes_change_old_keys_and_the_end_reads_every_write_at_every_node() {
+    let steps = schedule("write 30 at A; cut B; write 3 at A; heal");
+    let directory = directory_with(&[("steps.toml", &steps)]);
+    let flags = format!("{SMALL} --schedule steps.toml");
+    run(directory.path(), &flags).expect(0, &["played: 1 sequence"]);
+
+    let history = read(directory.path(), "history.jsonl");
+    let events = history
+        .lines()
+        .map(|line| serde_json::from_str(line).unwrap());
+    let mut asked: Vec<checker::Event> = events.collect();
+    asked.retain(|event| event.kind == checker::Kind::Invoke && !event.is_final);
+    let count = |f: &str, number: u32| {
+        let key = Some(format!("lasting-s{number}").into());
+        let on_key = asked.iter().filter(|event| event.key == key);
+        on_key.filter(|event| event.f == f).count()
+    };
+
+    assert_eq!([count("write", 1), count("delete", 3)], [2, 1]);
+    assert!((1..=30).all(|number| count("read", number) >= 4));
+}
+
+#[test]
 fn a_short_sequence_at_a_low_rate_has_enough_operations() {
     let directory = directory_with(&[("steps.toml", &schedule("cut B; write at A"))]);
 

@@ -2,17 +2,16 @@
 
 use std::collections::VecDeque;
 
-use checker::models::ModelKind;
-use checker::{Checker, Event, History, Kind};
+use checker::linearizable::Linearizable;
+use checker::{Checker, Event, History, Kind, Verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use serde_json::Value;
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::draw;
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
-use crate::translate::{AsObject, Translated, translate};
+use crate::translate::undecided;
 use crate::{Load, Workload};
 
 /// Workload in which a deleted key must stay deleted.
@@ -63,26 +62,40 @@ impl Workload for Delete {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(AsObject {
-            name: "delete",
-            kind: ModelKind::Register,
-            as_object,
-        })]
+        vec![Box::new(WithDeletes(self.name(), Linearizable::default()))]
     }
 }
 
-/// Translates a delete into a write of nothing, which is what a read of an absent key returns.
-fn as_object(history: &History) -> Result<History, String> {
-    translate(history, |operation| {
-        let is_read = history.verb(operation) == "read";
-        let answer = history.answer(operation);
-        Some(Translated {
-            f: if is_read { "read" } else { "write" },
-            key: history.key(operation).cloned(),
-            argument: history.argument(operation).to_value(),
-            answer: answer.map_or(Value::Null, |answer| answer.to_value()),
-        })
-    })
+/// A check of registers under a name of its own. It takes a delete for a write of nothing, which is what a read of an absent
+/// key returns.
+pub struct WithDeletes(pub &'static str, pub Linearizable);
+
+impl Checker for WithDeletes {
+    fn name(&self) -> &'static str {
+        self.0
+    }
+
+    fn check(&self, history: &History) -> Verdict {
+        self.check_with_budget(history, 1)
+    }
+
+    fn check_with_budget(&self, history: &History, factor: u32) -> Verdict {
+        let mut operations = history.operations().iter();
+        let events = history.events().map(|mut event| {
+            if event.f == "delete" {
+                event.f = "write".into();
+            }
+            event
+        });
+
+        let has_deletes = operations.any(|operation| history.verb(operation) == "delete");
+        let mut verdict = match has_deletes.then(|| History::new(events)).transpose() {
+            Ok(copy) => (self.1).check_with_budget(copy.as_ref().unwrap_or(history), factor),
+            Err(error) => undecided(self.0, &error.to_string()),
+        };
+        verdict.checker = self.0.into();
+        verdict
+    }
 }
 
 struct Clients {

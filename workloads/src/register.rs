@@ -10,6 +10,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
 use crate::conditions::FalseConditions;
+use crate::delete::WithDeletes;
 use crate::draw::{self, Keys};
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
@@ -64,7 +65,9 @@ impl Workload for Register {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Linearizable::default())]
+        // The writes of sequences include deletes.
+        let registers = Linearizable::default();
+        vec![Box::new(WithDeletes(registers.name(), registers))]
     }
 }
 

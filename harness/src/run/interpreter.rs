@@ -132,6 +132,8 @@ pub struct Interpreter {
 
     callers: Vec<Caller>,
     free: VecDeque<usize>,
+    /// The workers from this number on do only the reads that a fault orders, so open writes never keep them busy.
+    first_reader: usize,
     /// Ordered operations that wait for a free worker.
     ordered: VecDeque<Order>,
     totals: Arc<Totals>,
@@ -170,6 +172,7 @@ impl Interpreter {
         Interpreter {
             began,
             recorder,
+            first_reader: workers.len(),
             callers: (workers.len() as u64..)
                 .take(call_slots)
                 .map(|process| Caller {
@@ -189,6 +192,14 @@ impl Interpreter {
             has_sessions: false,
             disks: None,
         }
+    }
+
+    /// Lets only the first `count` workers run the load, and keeps the others for ordered reads.
+    #[must_use]
+    pub fn with_concurrency(mut self, count: usize) -> Interpreter {
+        self.free.truncate(count);
+        self.first_reader = self.free.len();
+        self
     }
 
     /// Lets a closed loop send its operations in bursts, at the same mean rate.
@@ -263,7 +274,7 @@ impl Interpreter {
                 },
                 () = tokio::time::sleep_until(wake.into()) => {
                     // No completion will end this wait of the generator.
-                    if self.pending && self.free.len() == self.workers.len() {
+                    if self.pending && self.free.len() == self.first_reader {
                         self.pending = false;
                     }
                 }
@@ -331,7 +342,7 @@ impl Interpreter {
         }
         if over {
             phase.until = Some(self.began);
-            if self.free.len() == self.workers.len() {
+            if self.workers.iter().all(|worker| worker.open.is_none()) {
                 let _ = phase.finished.send(());
                 return None;
             }
@@ -344,9 +355,20 @@ impl Interpreter {
     fn dispatch_orders(&mut self, phase: &mut Phase) {
         self.ordered.retain(|order| !order.answer.is_closed());
 
-        while let Some(Order { request, answer }) = self.next_order() {
+        for reader in self.first_reader..self.workers.len() {
+            let worker = &self.workers[reader];
+            let position = self.ordered.iter().position(|Order { request, .. }| {
+                !request.op.may_change() && request.node.map(NodeId) == worker.pinned
+            });
+            let position = position.filter(|_| worker.open.is_none());
+            if let Some(order) = position.and_then(|position| self.ordered.remove(position)) {
+                self.invoke_order(phase, reader, order);
+            }
+        }
+
+        while let Some(order) = self.next_order() {
             // Any other worker needs a second client for that node, which may be a new process.
-            let node = request.node.map(NodeId);
+            let node = order.request.node.map(NodeId);
             let has_client = |worker: &usize| self.workers[*worker].pinned == node;
             let position = self.free.iter().position(has_client);
             let position =
@@ -354,11 +376,14 @@ impl Interpreter {
             let Some(worker) = position.and_then(|position| self.free.remove(position)) else {
                 return;
             };
+            self.invoke_order(phase, worker, order);
+        }
+    }
 
-            self.invoke(phase, worker, request, None);
-            if let Some(open) = &mut self.workers[worker].open {
-                open.answer = Some(answer);
-            }
+    fn invoke_order(&mut self, phase: &mut Phase, worker: usize, order: Order) {
+        self.invoke(phase, worker, order.request, None);
+        if let Some(open) = &mut self.workers[worker].open {
+            open.answer = Some(order.answer);
         }
     }
 
@@ -370,7 +395,7 @@ impl Interpreter {
         if self.free.is_empty() {
             return None;
         }
-        if 3 * self.free.len() > self.workers.len() {
+        if 3 * self.free.len() > self.first_reader {
             return self.ordered.pop_front();
         }
 
@@ -481,7 +506,9 @@ impl Interpreter {
             Kind::Fail => self.totals.fail.fetch_add(1, Relaxed),
             _ => self.totals.info.fetch_add(1, Relaxed),
         };
-        self.free.push_back(done.worker);
+        if done.worker < self.first_reader {
+            self.free.push_back(done.worker);
+        }
         self.pending = false;
         let event = self.recorder.append(event, done.ending.revision);
         if let Some(phase) = &mut self.phase {

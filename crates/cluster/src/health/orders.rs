@@ -1,13 +1,16 @@
 //! Operations that a fault orders from the clients. They enter the history like those of the workload.
 
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 
 use tokio::sync::{mpsc, oneshot};
-use workloads::ordered::Ordered;
+use workloads::ordered::{Ordered, Purpose, Writes};
 use workloads::{Op, Request};
 
 use records::node::NodeId;
+use stdx::sync::lock;
+
+/// Most reads that a fault leaves open at one node. Each node has so many clients that do only ordered reads.
+pub const READERS_PER_NODE: usize = 3;
 
 /// Result of an ordered operation. The error is the one in the history.
 pub type Answer = Result<(), String>;
@@ -31,7 +34,7 @@ pub struct OrderedWrite {
 pub struct Orders {
     /// `None` unless clients take orders.
     clients: OnceLock<(Ordered, mpsc::UnboundedSender<Order>)>,
-    writes: AtomicU32,
+    writes: Mutex<Writes>,
 }
 
 impl Orders {
@@ -42,23 +45,27 @@ impl Orders {
         receiver
     }
 
-    /// Returns the number of the latest write, or 0.
-    pub fn writes(&self) -> u32 {
-        self.writes.load(Relaxed)
+    /// Returns the writes so far.
+    pub fn writes(&self) -> MutexGuard<'_, Writes> {
+        lock(&self.writes)
     }
 
     /// Orders a new write at a node. `None` if no client takes orders.
-    pub fn write(&self, node: NodeId) -> Option<OrderedWrite> {
+    pub fn write(&self, node: NodeId, purpose: Purpose) -> Option<OrderedWrite> {
         let (kind, _) = self.clients.get()?;
-        let number = self.writes.fetch_add(1, Relaxed) + 1;
-        let answer = self.place(kind.write(number), node)?;
+        let mut writes = self.writes();
+        let answer = self.place(writes.add(*kind, purpose), node)?;
+        let number = writes.count();
         Some(OrderedWrite { number, answer })
     }
 
-    /// Orders a read of the write with this number. `None` if no client takes orders, or writes cannot be read.
+    /// Orders a read of the write with this number. `None` if no client takes orders, or if writes are messages, which a consume would change.
     pub fn read(&self, number: u32, node: NodeId) -> Option<oneshot::Receiver<Answer>> {
-        let (kind, _) = self.clients.get()?;
-        self.place(kind.read(number)?, node)
+        self.clients
+            .get()
+            .filter(|(kind, _)| *kind != Ordered::Messages)?;
+        let key = self.writes().key(number);
+        self.place(Op::Read { key }, node)
     }
 
     fn place(&self, op: Op, node: NodeId) -> Option<oneshot::Receiver<Answer>> {

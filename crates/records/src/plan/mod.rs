@@ -246,7 +246,9 @@ impl Plan {
     /// The load allows none. The text is the reason, as a clause.
     pub fn ordered_operations(&self) -> Result<Ordered, &'static str> {
         match workloads::find(&self.stimulus.workload) {
-            Some(workload) => Ordered::of(workload, &self.for_workload()),
+            Some(workload) => {
+                Ordered::of(workload, &self.for_workload(), self.promised().conflicts)
+            }
             None => Err("commands are the only load"),
         }
     }

@@ -10,6 +10,7 @@ use checker::linearizable::{Limits, Linearizable};
 use checker::models::ModelKind;
 use checker::online::Online;
 use checker::{AnomalyKind, Checker, Valid, Verdict};
+use workloads::delete::WithDeletes;
 use workloads::native_queue;
 
 use super::Violations;
@@ -93,7 +94,9 @@ impl<'a> HistoryCheck<'a> {
     fn of_workload(&mut self) -> Option<Verdict> {
         match self.plan.stimulus.workload.as_str() {
             // This looks only at the keys with new events.
-            "register" if !self.is_wrong => self.online.verdict(),
+            "register" if !self.is_wrong && !self.plan.stimulus.plays_sequences() => {
+                self.online.verdict()
+            }
             _ => {
                 let (began, history) = (Instant::now(), self.online.history());
                 let verdicts = self.checkers.iter().map(|one| one.check(history));
@@ -121,7 +124,10 @@ fn record(online: &mut Online, plan: &Plan, line: &[u8]) -> Option<()> {
 fn checkers(plan: &Plan) -> Vec<Box<dyn Checker>> {
     let (limits, minimum) = (LIMITS, Minimum::default());
     match plan.stimulus.workload.as_str() {
-        "register" => vec![Box::new(Linearizable { limits, minimum })],
+        "register" => {
+            let registers = Linearizable { limits, minimum };
+            vec![Box::new(WithDeletes(registers.name(), registers))]
+        }
         "transactions" => vec![Box::new(Objects {
             kind: ModelKind::Txn,
             limits,

@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
 use workloads::eventually::Outstanding;
 use workloads::ledger::Ledger;
+use workloads::ordered::Ordered;
 use workloads::{Context, Generator, Next};
 
 use super::Testbed;
@@ -19,8 +20,10 @@ use crate::run::readers::Readers;
 use crate::run::stop::Stoppable;
 use crate::run::worker::{self, Done, Job};
 use cluster::deployment::Pinning;
+use cluster::health::orders::READERS_PER_NODE;
 use console::exit::{self, Error};
 use nemesis::Note;
+use records::node::NodeId;
 use records::run::calls::CommandLoad;
 use records::run::history::Recorder;
 use stdx::sync::lock;
@@ -114,6 +117,7 @@ impl Clients {
         let has_bursts = plan.is_aimed() && cluster.protocols().white_box.is_none();
         let interpreter =
             Interpreter::new(cluster.began(), recorder, workers, slots, totals.clone())
+                .with_concurrency(plan.stimulus.concurrency)
                 .with_bursts(has_bursts)
                 .with_sessions(plan.checks_sessions())
                 .with_disks(
@@ -286,7 +290,7 @@ impl Clients {
     }
 }
 
-/// Returns the job channel of each worker, and the way in which it chooses nodes.
+/// Returns the job channel of each worker, and the way in which it chooses nodes. The workers for the reads of sequences come last.
 async fn start_workers(
     testbed: Testbed<'_>,
     runtime: &Handle,
@@ -299,10 +303,17 @@ async fn start_workers(
     let timeout = plan.limits().operation();
     let nodes = plan.for_workload().nodes;
 
+    let usual = (0..plan.stimulus.concurrency).map(|number| worker::pinning(number, nodes));
+    let mut pinnings = Vec::from_iter(usual);
+    if plan.stimulus.plays_sequences() && matches!(plan.ordered_operations(), Ok(Ordered::Keys(_)))
+    {
+        let of_nodes = (1..=nodes).map(|node| Pinning::Pinned(NodeId(node)));
+        pinnings.extend(of_nodes.flat_map(|pinning| [pinning; READERS_PER_NODE]));
+    }
+
     let mut clients = Vec::new();
-    for number in 0..plan.stimulus.concurrency {
+    for pinning in pinnings {
         let _within = runtime.enter();
-        let pinning = worker::pinning(number, nodes);
         clients.push((pinning, cluster.deployment().client(pinning, timeout)));
     }
 

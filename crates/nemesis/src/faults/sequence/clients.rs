@@ -3,18 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Instant;
 
-use cluster::health::orders::{Answer, OrderedWrite, Orders};
+use cluster::health::orders::{Answer, OrderedWrite, Orders, READERS_PER_NODE};
 use tokio::sync::oneshot::{self, error::TryRecvError};
 use tokio::time::timeout_at;
+use workloads::ordered::Purpose;
 
 use crate::faults::prelude::*;
 
-/// Most reads that wait at one node. Each keeps a client busy, and a node that is cut off answers none.
-const MOST_OPEN_READS: usize = 3;
 /// Most writes of one step that wait for a free client, if their node is cut off.
 const MOST_WAITING_WRITES: u32 = 12;
-/// Most writes that the end of a sequence reads at every node. The final reads of the run cover the others.
-const MOST_READ_BACK: usize = 24;
+/// Most reads at a time at the end of a sequence. Each may need a client process of its own.
+const READ_BACK_TOGETHER: usize = 24;
 /// The error of an operation that has not ended in time.
 const NO_ANSWER: &str = "no answer";
 
@@ -25,6 +24,8 @@ pub(super) struct Clients<'a> {
     earlier: u32,
     /// Number of the newest write that is known to be acknowledged.
     acknowledged: u32,
+    /// Purpose of the writes that the next step asks for.
+    purpose: Purpose,
     open_writes: Vec<OrderedWrite>,
     open_reads: BTreeMap<NodeId, Vec<OpenRead>>,
 }
@@ -39,21 +40,42 @@ struct OpenRead {
 impl<'a> Clients<'a> {
     pub(super) fn new(cluster: &'a Cluster) -> Clients<'a> {
         let orders = &cluster.serving().orders;
+        orders.writes().age_keys();
+        let earlier = orders.writes().count();
 
         Clients {
             orders,
-            earlier: orders.writes(),
+            earlier,
             // The sequence before has ended with an acknowledged write.
-            acknowledged: orders.writes(),
+            acknowledged: earlier,
+            purpose: Purpose::BeforeFault,
             open_writes: Vec::new(),
             open_reads: BTreeMap::new(),
         }
     }
 
-    /// Sends writes to a node, and waits for them until the deadline. Later they stay open. Returns the last answer.
-    pub(super) async fn write(&mut self, node: NodeId, count: u32, deadline: Instant) -> Answer {
-        let writes = Vec::from_iter((0..count).filter_map(|_| self.orders.write(node)));
+    /// Notes a step that is a fault or an action. Later steps may change the keys from before the first such step.
+    pub(super) fn note_fault(&mut self) {
+        if self.purpose == Purpose::BeforeFault {
+            self.purpose = Purpose::AfterFault;
+            self.orders.writes().age_keys();
+        }
+    }
 
+    /// Sends the writes of a step to a node, and waits for them until the deadline. Later they stay open. Returns the last
+    /// answer.
+    pub(super) async fn write(&mut self, node: NodeId, count: u32, deadline: Instant) -> Answer {
+        let writes = (0..count).filter_map(|_| self.orders.write(node, self.purpose));
+        self.wait_for(writes.collect(), deadline).await
+    }
+
+    /// Does the same with one insert, to learn whether the node serves.
+    pub(super) async fn try_write(&mut self, node: NodeId, deadline: Instant) -> Answer {
+        let write = Vec::from_iter(self.orders.write(node, Purpose::Probe));
+        self.wait_for(write, deadline).await
+    }
+
+    async fn wait_for(&mut self, writes: Vec<OrderedWrite>, deadline: Instant) -> Answer {
         let mut last = Err(NO_ANSWER.into());
         for mut write in writes {
             match timeout_at(deadline.into(), &mut write.answer).await {
@@ -65,6 +87,7 @@ impl<'a> Clients<'a> {
                 }
             }
             if last.is_ok() {
+                self.orders.writes().acknowledge(write.number);
                 self.acknowledged = self.acknowledged.max(write.number);
             }
         }
@@ -74,7 +97,7 @@ impl<'a> Clients<'a> {
     /// Gives up most of the last `count` writes, if they are many. Writes that no client has begun would otherwise go out
     /// during later steps.
     pub(super) fn give_up_flood(&mut self, count: u32) {
-        let kept_until = self.orders.writes().saturating_sub(count) + MOST_WAITING_WRITES;
+        let kept_until = self.orders.writes().count().saturating_sub(count) + MOST_WAITING_WRITES;
         self.open_writes.retain(|write| write.number <= kept_until);
     }
 
@@ -84,6 +107,7 @@ impl<'a> Clients<'a> {
         self.open_writes
             .retain_mut(|write| match write.answer.try_recv() {
                 Ok(Ok(())) => {
+                    self.orders.writes().acknowledge(write.number);
                     self.acknowledged = self.acknowledged.max(write.number);
                     false
                 }
@@ -97,7 +121,7 @@ impl<'a> Clients<'a> {
             open.retain_mut(|read| read.answer.try_recv() == Err(TryRecvError::Empty));
 
             // A paused node answers when it resumes. Its reads of older writes must leave a client for the newest write.
-            if open.len() < MOST_OPEN_READS && open.iter().all(|read| read.number < number) {
+            if open.len() < READERS_PER_NODE && open.iter().all(|read| read.number < number) {
                 reads.extend(self.orders.read(number, node).map(|answer| (node, answer)));
             }
         }
@@ -119,21 +143,24 @@ impl<'a> Clients<'a> {
     /// Reads the writes of the sequence at one node after another. A write with an unknown outcome must be at all nodes or
     /// at none, so the first node is asked again at the end: otherwise the write could have happened in between.
     pub(super) async fn read_all(&self, nodes: &[NodeId]) {
+        let numbers = Vec::from_iter((self.earlier + 1..=self.orders.writes().count()).rev());
+
         for &node in nodes.iter().chain(nodes.first()) {
-            let reads = self
-                .own_writes()
-                .filter_map(|number| self.orders.read(number, node));
-            for read in Vec::from_iter(reads) {
-                // The history has the answer, and the checks judge it.
-                let _ = read.await;
+            for batch in numbers.chunks(READ_BACK_TOGETHER) {
+                let reads = batch
+                    .iter()
+                    .filter_map(|number| self.orders.read(*number, node));
+                let mut has_answered = false;
+                for read in Vec::from_iter(reads) {
+                    // The history has the answer, and the checks judge it.
+                    has_answered |= matches!(read.await, Ok(Ok(())));
+                }
+
+                // Each further batch could take a whole time limit. The final reads of the run ask for these keys again.
+                if !has_answered {
+                    break;
+                }
             }
         }
-    }
-
-    /// Returns the numbers of this sequence's writes, or an even sample with the newest write.
-    fn own_writes(&self) -> impl Iterator<Item = u32> {
-        let all = self.earlier + 1..self.orders.writes() + 1;
-        let distance = all.len().div_ceil(MOST_READ_BACK).max(1);
-        all.rev().step_by(distance)
     }
 }

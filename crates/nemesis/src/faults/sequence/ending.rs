@@ -248,7 +248,7 @@ impl Player<'_> {
 
         loop {
             let leader = self.cast.leader();
-            match self.clients.write(leader, 1, Instant::now() + limit).await {
+            match self.clients.try_write(leader, Instant::now() + limit).await {
                 Ok(()) => return Ok(()),
                 Err(error) if self.is_overdue(since, extra) => {
                     return Err(Problem::no_writes(leader, &error));

@@ -233,6 +233,10 @@ impl<'a> Player<'a> {
             self.await_message(next);
         }
 
+        if !matches!(step, Step::Write { .. } | Step::Wait(_)) {
+            self.clients.note_fault();
+        }
+
         let is_hurried = is_trigger || is_held;
         match step {
             Step::Block(means, links) => self.block(*means, links),

@@ -150,7 +150,7 @@ impl Player<'_> {
     async fn serves(&mut self, deadline: Instant) -> bool {
         loop {
             let leader = self.cast.leader();
-            if self.clients.write(leader, 1, deadline).await.is_ok() {
+            if self.clients.try_write(leader, deadline).await.is_ok() {
                 return true;
             }
             if Instant::now() >= deadline {
