@@ -362,7 +362,12 @@ fn between(from: &str, to: &str) -> Document {
     doc! { "_id": { "$gte": from, "$lt": to } }
 }
 
-async fn scan(keys: &Collection<Document>, session: &mut ClientSession, from: &str, to: &str) -> Result<Vec<Row>, Failure> {
+async fn scan(
+    keys: &Collection<Document>,
+    session: &mut ClientSession,
+    from: &str,
+    to: &str,
+) -> Result<Vec<Row>, Failure> {
     let find = keys.find(between(from, to)).sort(doc! { "_id": 1 });
     let mut cursor = find.session(&mut *session).await.map_err(failure)?;
 
@@ -524,11 +529,11 @@ async fn transaction(
             }
             Act::Scan => {
                 let find = keys.find(between(key, value.as_str().unwrap_or_default()));
-                let find = find.sort(doc! { "_id": 1 }).session(&mut session);
+                let find = find.sort(doc! { "_id": 1 }).session(&mut *session);
                 let mut cursor = find.await.map_err(undone)?;
 
                 let mut rows = Vec::new();
-                while cursor.advance(&mut session).await.map_err(undone)? {
+                while cursor.advance(session).await.map_err(undone)? {
                     rows.push(row(&cursor.deserialize_current().map_err(undone)?)?);
                 }
                 results.push(Step(Act::Scan, key.clone(), serde_json::json!(rows)));

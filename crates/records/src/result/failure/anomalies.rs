@@ -85,9 +85,11 @@ impl Loss {
             | DuplicateId | UnexpectedAccount | MissingBalance | NegativeBalance | WrongTotal
             | TookNeverPut | TookTooEarly | NotLifo | NotSmallestFirst | UnexpectedMessage
             | DuplicateDelivery | ReorderedMessage | TooManyHeld | ExpiredHolder
-            | TransactionDoneTwice | RevisionGone | InventedValue | RepeatedChange | MissedFirstDelete
-            | ReorderedChange | GarbageRead | DuplicateElements | AbortedRead
-            | IntermediateRead | DirtyUpdate | FutureRead | Internal | G0 | G1c => Loss::Impossible,
+            | TransactionDoneTwice | RevisionGone | InventedValue | RepeatedChange
+            | MissedFirstDelete | ReorderedChange | GarbageRead | DuplicateElements
+            | AbortedRead | IntermediateRead | DirtyUpdate | FutureRead | Internal | G0 | G1c => {
+                Loss::Impossible
+            }
         }
     }
 
