@@ -143,6 +143,8 @@ pub enum FlawKind {
     Unwritable,
     FailedCheck,
     MissingWrites,
+    /// The write that it lacks may never have been acknowledged, but a client has read that write.
+    OlderValue,
     LostNewWrite,
     UnwrittenValue,
     PartialTransaction,
@@ -161,6 +163,7 @@ impl FlawKind {
             FlawKind::Unwritable => "refuses new writes",
             FlawKind::FailedCheck => "fails a check",
             FlawKind::MissingWrites => "lacks acknowledged writes",
+            FlawKind::OlderValue => "has gone back to an older value",
             FlawKind::LostNewWrite => "loses new writes",
             FlawKind::UnwrittenValue => "has a value that nobody wrote",
             FlawKind::PartialTransaction => "has a part of a transaction",

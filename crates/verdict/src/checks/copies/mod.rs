@@ -387,7 +387,7 @@ impl Judgement {
         let (kind, cause, words) = match (failure.class(), &result.outcome) {
             (Class::LostWrite, _) if has_load => of_data(FlawKind::LostNewWrite),
             (Class::LostWrite, _) => of_data(FlawKind::MissingWrites),
-            (Class::Anomaly, _) => of_data(flaw_of_anomaly(&failure.name)),
+            (Class::Anomaly, _) => of_data(flaw_of_anomaly(&failure)),
             (Class::Assertion, _) => {
                 let words = format!("{}: {}", failure.name, evidence(&failure));
                 (FlawKind::FailedCheck, None, words)
@@ -506,9 +506,16 @@ fn last_output(end: &Event) -> Option<String> {
     (!last.is_empty()).then(|| format!("\"{}\"", last.join(" | ")))
 }
 
-fn flaw_of_anomaly(name: &str) -> FlawKind {
+fn flaw_of_anomaly(failure: &CheckFailure) -> FlawKind {
     use AnomalyKind::*;
-    match AnomalyKind::named(name) {
+    let proofs = failure.contradiction().into_iter();
+    let mut needed = proofs.flat_map(|found| found.proof.facts.essential());
+    let needs_unacknowledged_write = needed.any(|operation| operation.outcome == "info");
+
+    match AnomalyKind::named(&failure.name) {
+        Some(NotLinearizable | StaleRead | ContradictingReads) if needs_unacknowledged_write => {
+            FlawKind::OlderValue
+        }
         Some(
             UnwrittenValue | FutureValue | ReadOfFailedWrite | GarbageRead | DuplicateElements
             | AbortedRead | InventedElement | DuplicatedElement | ReadOfUnaddedElement
