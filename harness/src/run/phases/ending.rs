@@ -196,13 +196,13 @@ mod tests {
     }
 
     fn done_reads(failure: Option<FailedRecovery>) -> Reads {
-        Reads::Done(DoneReads {
+        Reads::Done(Box::new(DoneReads {
             count: 40,
             compares_replicas: false,
             is_cut_short: false,
             drain: None,
             failure,
-        })
+        }))
     }
 
     #[test]

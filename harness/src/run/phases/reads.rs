@@ -34,7 +34,7 @@ pub(in crate::run) enum Reads {
     Skipped,
     /// The user's commands are the only load.
     NoWorkload,
-    Done(DoneReads),
+    Done(Box<DoneReads>),
 }
 
 #[derive(Clone)]
@@ -128,13 +128,13 @@ pub(in crate::run) async fn run(
         .await;
     }
 
-    Reads::Done(DoneReads {
+    Reads::Done(Box::new(DoneReads {
         count,
         compares_replicas,
         is_cut_short: is_cut_short.into_inner(),
         drain: (workload.name() == native_queue::NAME).then_some(done.drain),
         failure,
-    })
+    }))
 }
 
 /// Returns true if a node that stays behind could call the queue empty. The messages of the others would then look lost.
