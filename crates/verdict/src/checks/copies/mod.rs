@@ -142,7 +142,7 @@ impl<'a> FirstRun<'a> {
             [catalogue::WORKLOAD.name, catalogue::CONVERGENCE.name].contains(&row.name);
         // A lost write leaves all kinds of anomalies, but no value that nobody wrote.
         let may_follow_loss =
-            self.has_lost_writes && flaw_of_anomaly(&failure) != FlawKind::UnwrittenValue;
+            self.has_lost_writes && flaw_of_anomaly(failure) != FlawKind::UnwrittenValue;
         is_of_workload && (may_follow_loss || self.own_failures.contains(&failure.name))
     }
 
