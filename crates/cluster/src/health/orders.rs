@@ -20,6 +20,8 @@ pub struct Order {
     pub request: Request,
     /// If its receiver is gone before the operation begins, the order is void.
     pub answer: oneshot::Sender<Answer>,
+    /// Is dropped when a client takes the operation.
+    pub is_waiting: oneshot::Receiver<()>,
 }
 
 /// A write that was ordered.
@@ -27,6 +29,14 @@ pub struct OrderedWrite {
     /// Number by which [`Orders::read`] finds the write.
     pub number: u32,
     pub answer: oneshot::Receiver<Answer>,
+    waiting: oneshot::Sender<()>,
+}
+
+impl OrderedWrite {
+    /// Returns true if a client has taken the write.
+    pub fn has_begun(&self) -> bool {
+        self.waiting.is_closed()
+    }
 }
 
 /// The way from faults to the clients.
@@ -54,9 +64,13 @@ impl Orders {
     pub fn write(&self, node: NodeId, purpose: Purpose) -> Option<OrderedWrite> {
         let (kind, _) = self.clients.get()?;
         let mut writes = self.writes();
-        let answer = self.place(writes.add(*kind, purpose), node)?;
+        let (answer, waiting) = self.place(writes.add(*kind, purpose), node)?;
         let number = writes.count();
-        Some(OrderedWrite { number, answer })
+        Some(OrderedWrite {
+            number,
+            answer,
+            waiting,
+        })
     }
 
     /// Orders a read of the write with this number. `None` if no client takes orders, or if writes are messages, which a consume would change.
@@ -65,18 +79,29 @@ impl Orders {
             .get()
             .filter(|(kind, _)| *kind != Ordered::Messages)?;
         let key = self.writes().key(number);
-        self.place(Op::Read { key }, node)
+        Some(self.place(Op::Read { key }, node)?.0)
     }
 
-    fn place(&self, op: Op, node: NodeId) -> Option<oneshot::Receiver<Answer>> {
+    fn place(
+        &self,
+        op: Op,
+        node: NodeId,
+    ) -> Option<(oneshot::Receiver<Answer>, oneshot::Sender<()>)> {
         let (_, clients) = self.clients.get()?;
         let (answer, answered) = oneshot::channel();
+        let (waiting, is_waiting) = oneshot::channel();
         let request = Request {
             op,
             node: Some(node.0),
         };
 
-        clients.send(Order { request, answer }).ok()?;
-        Some(answered)
+        clients
+            .send(Order {
+                request,
+                answer,
+                is_waiting,
+            })
+            .ok()?;
+        Some((answered, waiting))
     }
 }

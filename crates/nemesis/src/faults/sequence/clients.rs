@@ -10,8 +10,6 @@ use workloads::ordered::Purpose;
 
 use crate::faults::prelude::*;
 
-/// Most writes of one step that wait for a free client, if their node is cut off.
-const MOST_WAITING_WRITES: u32 = 12;
 /// Most reads at a time at the end of a sequence. Each may need a client process of its own.
 const READ_BACK_TOGETHER: usize = 24;
 /// The error of an operation that has not ended in time.
@@ -94,11 +92,12 @@ impl<'a> Clients<'a> {
         last
     }
 
-    /// Gives up most of the last `count` writes, if they are many. Writes that no client has begun would otherwise go out
-    /// during later steps.
-    pub(super) fn give_up_flood(&mut self, count: u32) {
-        let kept_until = self.orders.writes().count().saturating_sub(count) + MOST_WAITING_WRITES;
-        self.open_writes.retain(|write| write.number <= kept_until);
+    /// Gives up those of the last `count` writes that no client has begun, because they would go out during later steps.
+    /// Returns their number.
+    pub(super) fn give_up_unsent(&mut self, count: u32) -> u32 {
+        let earlier = self.orders.writes().count().saturating_sub(count);
+        let is_unsent = |write: &mut OrderedWrite| write.number > earlier && !write.has_begun();
+        self.open_writes.extract_if(.., is_unsent).count() as u32
     }
 
     /// Reads the newest acknowledged write at these nodes, because a stale node lacks that write first. Waits for the answers

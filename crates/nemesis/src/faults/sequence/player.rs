@@ -27,6 +27,8 @@ use crate::faults::stage::Stage;
 const BRIEFLY: f64 = 0.05;
 /// Lower limit of that time.
 const AT_LEAST: Duration = Duration::from_millis(10);
+/// Number of writes at a node that is cut off which a given step must send. Any further writes only keep that node busy.
+const FLOOD: u32 = 12;
 /// Time for which a step waits for a node that should answer, in failovers.
 const PATIENTLY: f64 = 2.0;
 /// Time in which a watch learns the sizes of heartbeats, in failovers.
@@ -299,17 +301,30 @@ impl<'a> Player<'a> {
         let step = steps.begin(
             None,
             &[node],
-            format!("{node} was sent {}", counted(count, "write")),
+            format!(
+                "clients were asked for {} at {node}",
+                counted(count, "write")
+            ),
         );
 
-        let answer = self.clients.write(node, count, deadline).await;
+        let mut answer = self.clients.write(node, count, deadline).await;
+        if self.cast.is_hindered(node) && !is_hurried {
+            let sent = count - self.clients.give_up_unsent(count);
+            let lack = format!(
+                "only {sent} of {count} writes were sent to {node}, because all clients were waiting"
+            );
+
+            if sent < count.min(FLOOD) && self.is_given {
+                self.note_gap(format!("{lack}: raise --concurrency"));
+            }
+            if sent < count {
+                answer = Err(lack);
+            }
+        }
         steps.end_with(
             step,
             answer.map(|()| "the last write was acknowledged".into()),
         );
-        if self.cast.is_hindered(node) {
-            self.clients.give_up_flood(count);
-        }
     }
 
     fn block(&mut self, means: Means, links: &Links) {
