@@ -40,6 +40,7 @@ enum Claim {
 pub(super) fn of_run(run: &StoredRun, began_ns: u64, margin_ns: u64) -> Vec<Range<u64>> {
     let (layout, mut all) = (run.plan.layout(), Vec::new());
     let faults = steps::in_force(&run.injections, &run.observations);
+    let settled_ns = settled_ns(run).unwrap_or(u64::MAX);
     // No other node can take over from a single one, whatever terms or faults there were.
     for group in layout.groups().iter().filter(|group| group.nodes.len() > 1) {
         let names: Vec<String> = group.nodes.iter().map(ToString::to_string).collect();
@@ -60,17 +61,31 @@ pub(super) fn of_run(run: &StoredRun, began_ns: u64, margin_ns: u64) -> Vec<Rang
             }
         };
         if counts {
-            all.extend(find(own(), &faults, began_ns, margin_ns));
+            all.extend(find(own(), &faults, began_ns..settled_ns, margin_ns));
         }
     }
     joined(all.into_iter())
 }
 
-/// Returns the same for the observations of one group of services.
+/// Returns the start of the final reads, if all nodes had caught up by then. A later change of the leader, such as Ordeal's own
+/// transfers, cannot explain what happened under load.
+fn settled_ns(run: &StoredRun) -> Option<u64> {
+    let ending = run.ending.as_ref()?;
+    ending
+        .recovered_after_ns
+        .filter(|_| ending.compares_positions)?;
+
+    let columns = run.history.columns();
+    let mut starts = run.history.operations().iter().map(|one| one.invoke());
+    let first_final = starts.find(|start| columns.is_final(*start))?;
+    Some(columns.time_ns(first_final))
+}
+
+/// Returns the failovers of one group of services. `unsettled_ns` ends when all nodes have caught up for good.
 fn find<'a>(
     observations: impl IntoIterator<Item = &'a Observation>,
     injections: &[Injection],
-    began_ns: u64,
+    unsettled_ns: Range<u64>,
     margin_ns: u64,
 ) -> Vec<Range<u64>> {
     let faults = joined(injections.iter().map(|fault| {
@@ -78,7 +93,9 @@ fn find<'a>(
         fault.injected_ns.unwrap_or(fault.planned_ns)[0]..healed_ns
     }));
     let reports = observations.into_iter().filter_map(report);
-    let mut reports: Vec<Report<'_>> = reports.filter(|one| one.time_ns >= began_ns).collect();
+    let mut reports: Vec<Report<'_>> = reports
+        .filter(|one| one.time_ns >= unsettled_ns.start)
+        .collect();
     reports.sort_by_key(|report| report.time_ns);
     let mut first = BTreeMap::new();
     for (node, claim) in reports
@@ -101,7 +118,12 @@ fn find<'a>(
         _ => faults.clone(),
     };
     joined(changes.into_iter().map(|change| {
-        earlier(change.start, margin_ns, &faults)..later(change.end, margin_ns, &faults)
+        let start_ns = if change.end > unsettled_ns.end {
+            change.start.min(unsettled_ns.end)
+        } else {
+            earlier(change.start, margin_ns, &faults)
+        };
+        start_ns..later(change.end, margin_ns, &faults)
     }))
 }
 
@@ -218,6 +240,10 @@ mod tests {
     /// Each text has the replies of one node, ten nanoseconds apart: a digit leads in that term, `c` is a candidate, `f`
     /// follows, and `-` is silent. Returns the failovers with a margin of 5.
     fn failovers(nodes: &[&str], faults: &[[u64; 2]]) -> Vec<(u64, u64)> {
+        failovers_until(u64::MAX, nodes, faults)
+    }
+
+    fn failovers_until(settled_ns: u64, nodes: &[&str], faults: &[[u64; 2]]) -> Vec<(u64, u64)> {
         let mut observations = Vec::new();
         for (node, replies) in nodes.iter().enumerate() {
             for (reply, time_ns) in replies.chars().zip((0..).step_by(10)) {
@@ -244,7 +270,7 @@ mod tests {
             }))
         };
         let faults: Vec<Injection> = faults.iter().map(|one| fault(one).unwrap()).collect();
-        let found = find(&observations, &faults, 0, 5).into_iter();
+        let found = find(&observations, &faults, 0..settled_ns, 5).into_iter();
         found.map(|one| (one.start, one.end)).collect()
     }
 
@@ -267,6 +293,15 @@ mod tests {
             "a new term is one"
         );
         assert_eq!(failovers(&["11111111", "ffffff22"], &[]), [(55, u64::MAX)]);
+    }
+
+    #[test]
+    fn a_change_after_the_recovery_has_no_margin_before_it() {
+        let nodes = ["111ffff1", "ffff222f"];
+        assert_eq!(
+            failovers_until(50, &nodes, &[[46, 48]]),
+            [(15, 45), (50, 75)]
+        );
     }
 
     #[test]
