@@ -68,7 +68,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     let names = all.iter().map(|mode| mode.name().into()).collect();
     let modes = in_turn(options, "modes", names, &next, &row)?;
     if let Some(run) = modes.failed {
-        return ci.publish_records(&options.out, vec![run]);
+        return ci.publish_records(options, vec![run], false);
     }
     let (rows, interrupted) = (modes.ended, modes.interrupted);
     let verdict = RunVerdict::worst(rows.iter().map(|row| row.verdict));
@@ -98,7 +98,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
             "page": page.to_string_lossy(),
         });
         stdout::json(&summary);
-        return ci.publish_stored(options, runs);
+        return ci.publish_stored(options, runs, interrupted);
     }
     print_line!("");
     print_line!("table: {} and {}", table.display(), page.display());
@@ -106,7 +106,7 @@ pub fn compare(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     format_table(&comparison)
         .lines()
         .for_each(|line| print_line!("{line}"));
-    ci.publish_stored(options, runs)
+    ci.publish_stored(options, runs, interrupted)
 }
 
 fn write(comparison: &Comparison, folder: &Path) -> Result<(), Error> {

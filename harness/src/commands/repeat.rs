@@ -31,7 +31,7 @@ use verdict::repeats::{counted, name};
 pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     if options.repeat <= 1 {
         let (verdict, folder) = run::run(options)?;
-        return ci.publish_stored(options, [(&*folder, verdict)]);
+        return ci.publish_stored(options, [(&*folder, verdict)], false);
     }
 
     let next = |done: &[Done]| {
@@ -64,12 +64,13 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     let what = format!("--repeat {}", options.repeat);
     let repeats = in_turn(options, &what, names.collect(), &next, &result)?;
     if let Some(record) = repeats.failed {
-        return ci.publish_records(&options.out, vec![record]);
+        return ci.publish_records(options, vec![record], false);
     }
 
     let verdicts: Vec<RunVerdict> = repeats.ended.iter().map(|run| run.verdict).collect();
     let mut text = format!("the same plan {}", counted(&verdicts));
-    if repeats.interrupted && verdicts.len() < options.repeat as usize {
+    let is_cut_short = repeats.interrupted && verdicts.len() < options.repeat as usize;
+    if is_cut_short {
         text += &format!(
             "; interrupted after {} of {}",
             verdicts.len(),
@@ -89,6 +90,7 @@ pub fn run(options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
     ci.publish_stored(
         options,
         repeats.ended.iter().map(|run| (&*run.folder, run.verdict)),
+        is_cut_short,
     )
 }
 

@@ -117,7 +117,7 @@ pub fn on_saved_state(
             ),
         ),
     };
-    ci.publish_stored(options, [(&*directory, verdict)])?;
+    ci.publish_stored(options, [(&*directory, verdict)], false)?;
 
     let report = (answer != SavedStateAnswer::NoFailure).then(|| directory.join(records::REPORT));
     announce(finding, options, &text, verdict, report);

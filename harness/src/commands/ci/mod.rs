@@ -93,13 +93,14 @@ impl<'a> Ci<'a> {
         &self,
         options: &RunOptions,
         runs: impl IntoIterator<Item = (&'r Path, RunVerdict)>,
+        was_interrupted: bool,
     ) -> Result<RunVerdict, Error> {
         let records = runs.into_iter().map(|(directory, reported)| {
             let plan = load::plan(directory).ok();
             let stored = record::read(directory, plan.as_ref().unwrap_or(&options.plan), reported);
             record::without_secrets(stored)
         });
-        self.publish_records(&options.out, records.collect())
+        self.publish_records(options, records.collect(), was_interrupted)
     }
 
     /// Returns true if the user has given `--unknown-is ok`.
@@ -107,15 +108,21 @@ impl<'a> Ci<'a> {
         self.args.unknown_is == UnknownIs::Ok
     }
 
-    /// Publishes the runs of one plan, which are in `out`.
+    /// Publishes the runs of one plan. `was_interrupted` is true if an interrupt has prevented further runs.
     ///
     /// # Errors
     /// As for [`Ci::publish`].
-    pub fn publish_records(&self, out: &Path, records: Vec<Record>) -> Result<RunVerdict, Error> {
+    pub fn publish_records(
+        &self,
+        options: &RunOptions,
+        records: Vec<Record>,
+        was_interrupted: bool,
+    ) -> Result<RunVerdict, Error> {
+        let is_incomplete = was_interrupted && options.plan.contract.interrupted_is_unknown;
         let ending = Ending {
-            out,
+            out: &options.out,
             tolerance: Tolerance::None,
-            why_incomplete: None,
+            why_incomplete: is_incomplete.then_some("it was interrupted"),
             has_page: false,
         };
         self.publish(
