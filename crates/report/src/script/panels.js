@@ -227,7 +227,7 @@ const rate = linesPanel({
   content(plot) {
     const second = 1e6 / bins.step;
     const high = Math.max(1, ...bins.ended.map(list => list.reduce((a, b) => Math.max(a, b), 0))) * second;
-    const top = nice(high / 2) * 2, ticks = [0, top / 2, top].map(value => [value, `${number(value)}/s`]);
+    const top = nice(high / 2) * 2, ticks = [0, top / 2, top].map(value => [value, `${value < 10 ? +value.toPrecision(2) : number(value)}/s`]);
     const lines = OUTCOMES.map(([name], answer) => [Array.from(bins.ended[answer], (count, at) => [middle(plot, at), count * second]), colour(name)]);
     return { lines: lines.filter(([points]) => points.some(point => point[1] > 0)), ticks, scale: value => value / top };
   },

@@ -293,7 +293,7 @@ impl<'a> Lanes<'a> {
                 (Kind::OwnTest(name), _) => name.clone(),
                 _ if !account.scene.cycle.is_empty() => operation.words.clone(),
                 (Kind::Gone { .. }, _) if is_wrong => {
-                    format!("{}: the write is missing", operation.words)
+                    format!("{}: the earlier write is missing", operation.words)
                 }
                 (_, Outcome::Answered | Outcome::Acknowledged) if is_wrong => {
                     format!("{}: {}", operation.words, words::name(&account.detection))

@@ -77,12 +77,17 @@ fn advice_on_old_files(is_of_one_program: bool) -> String {
 /// The load began `began_ns` after the run, and was planned to take `time`.
 fn of_interrupt(ending: &RunEnd, began_ns: u64, time: Duration) -> String {
     let lasted = Duration::from_nanos(ending.main_phase_ended_ns.saturating_sub(began_ns));
-    if ending.main_phase_completed || lasted >= time {
+    if ending.main_phase_completed {
         return "The run was interrupted after its load had ended. The checks cover what it had recorded.".into();
     }
 
+    // A sequence may outlast that time.
+    if lasted >= time {
+        return "The run was interrupted after its --time had passed. The checks cover what it had recorded.".into();
+    }
+
     format!(
-        "The run was interrupted after {:.1} s of {} s. The checks cover that part.",
+        "The run was interrupted after {:.1} s of {} s of load. The checks cover that part.",
         lasted.as_secs_f64(),
         time.as_secs_f64()
     )
@@ -98,7 +103,7 @@ mod tests {
     fn an_interrupt_is_dated_from_the_start_of_the_load() {
         for (ended_s, main_phase_completed, expected) in [
             (4, false, "after 2.0 s of 3 s"),
-            (6, false, "after its load had ended"),
+            (6, false, "after its --time had passed"),
             // A program may end long before its time limit.
             (4, true, "after its load had ended"),
         ] {

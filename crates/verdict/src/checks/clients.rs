@@ -150,8 +150,11 @@ pub(super) fn availability(input: &Input<'_>) -> [Output; 1] {
     // The page and `verdict.json` have the same outages.
     let longest = Outages::of_run(&samples, &run.observations).longest();
     let outage = longest.map_or_default(|outage| {
+        // The cluster may have stayed down after the last request.
+        let has_end = samples.served_ns().any(|end_ns| end_ns >= outage.to_ns);
+        let until = if has_end { "" } else { " until the load ended" };
         format!(
-            "; the longest outage was {:.3} s, from {:.3} s",
+            "; the longest outage was {:.3} s, from {:.3} s{until}",
             outage.length_ns() as f64 / 1e9,
             outage.from_ns as f64 / 1e9
         )

@@ -53,7 +53,7 @@ fn operations(done: &WorkDone, minimum: &Minimum) -> Obligation {
     match done.lacks(&minimum) {
         Some(lack) => Subject::Operations.unmet(
             Shortfall::Chance,
-            format!("too little was done to say anything: {lack}."),
+            format!("too little was done to say anything: {lack}. Final reads do not count."),
         ),
         None => Subject::Operations.met(format!(
             "{} succeeded",

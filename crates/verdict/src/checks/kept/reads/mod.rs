@@ -100,7 +100,7 @@ fn summary(state: &FinalState, valid: Valid, forbidden: usize, losses: Losses<'_
             "{awaited} of {all} {} still missing when the run was interrupted, but may only be late",
             were(awaited)
         ),
-        (Valid::Unknown, ..) => format!("{unread} of {all} could not be read again"),
+        (Valid::Unknown, ..) => format!("{unread} of {all} could not be read at the end"),
         (Valid::Yes, 1.., _) => format!(
             "{lost} of {all} {} lost, which {} allows",
             were(lost),

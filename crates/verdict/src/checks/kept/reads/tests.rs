@@ -156,7 +156,7 @@ fn a_vanished_register_counts_all_its_writes_and_explains_the_last_one() {
 fn unread_writes_are_counted_and_more_than_a_few_are_unknown() {
     let text = "the final reads found 297 of 300 acknowledged writes; 3 could not be read again";
     assert_eq!(said(&history(1, |_, _| true)), (Valid::Yes, text.into()));
-    let text = "6 of 300 acknowledged writes could not be read again";
+    let text = "6 of 300 acknowledged writes could not be read at the end";
     assert_eq!(
         said(&history(2, |_, _| true)),
         (Valid::Unknown, text.into())
