@@ -301,6 +301,7 @@ mod tests {
                             state.insert(key.clone(), vec![*value]);
                         }
                     }
+                    Step::Scan(_) => unreachable!("these workloads send no scan"),
                 }
             }
             // Two clients take turns. Their transactions overlap, so that only the reads count.

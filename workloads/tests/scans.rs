@@ -95,7 +95,10 @@ impl Sloppy {
         let key = KEYS[self.rng.random_range(0..KEYS.len())];
         self.fresh += 1;
         match self.rng.random_range(0..6) {
-            0..3 => json!(["scan", ["a", "a", "b"][self.rng.random_range(0..3)], "d"]),
+            0..3 => {
+                let from = ["a", "a", "b"][self.rng.random_range(0..3)];
+                json!(["scan", from, "d"])
+            }
             3 if may_delete && self.deleted.insert(key) => json!(["w", key, null]),
             _ => json!(["w", key, self.fresh]),
         }
