@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use super::words::Words;
 use console::secrets::{self, Secrets};
 use records::run::inspection::NoProof;
+use stdx::files;
 use walkdir::WalkDir;
 
 /// Largest file that may be a configuration.
@@ -34,7 +35,7 @@ impl OldNames {
         let secrets = secrets::current();
         let mut found = OldNames::default();
 
-        for entry in WalkDir::new(saved).min_depth(1).sort_by_file_name() {
+        for entry in WalkDir::new(saved).sort_by_file_name() {
             let entry = entry.map_err(io::Error::from)?;
             let metadata = entry.path().symlink_metadata()?;
             let path = entry
@@ -43,8 +44,9 @@ impl OldNames {
                 .unwrap_or(entry.path())
                 .to_owned();
 
-            let has_secret_name = !secrets.find(path.as_os_str().as_encoded_bytes()).is_empty();
-            if has_secret_name || metadata.is_file() && has_secret(entry.path(), &secrets)? {
+            if has_secret_metadata(entry.path(), &path, &secrets)?
+                || metadata.is_file() && has_secret(entry.path(), &secrets)?
+            {
                 return Err(NoProof::HasSecret);
             }
 
@@ -89,6 +91,22 @@ pub(super) fn check_secrets(directory: &Path) -> Result<(), NoProof> {
     Ok(())
 }
 
+/// Searches all that an archive keeps of a file beside its content: its name, the target of a link, and the extended attributes.
+fn has_secret_metadata(file: &Path, name: &Path, secrets: &Secrets) -> io::Result<bool> {
+    if secrets.is_empty() {
+        return Ok(false);
+    }
+
+    let mut texts = vec![name.as_os_str().as_encoded_bytes().to_vec()];
+    if file.is_symlink() {
+        texts.push(fs::read_link(file)?.into_os_string().into_encoded_bytes());
+    }
+    for (attribute, value) in files::attributes(file)? {
+        texts.extend([attribute, value]);
+    }
+    Ok(texts.iter().any(|text| !secrets.find(text).is_empty()))
+}
+
 fn has_secret(file: &Path, secrets: &Secrets) -> io::Result<bool> {
     if secrets.values().next().is_none() {
         return Ok(false);
@@ -108,4 +126,28 @@ fn has_secret(file: &Path, secrets: &Secrets) -> io::Result<bool> {
         piece.drain(..piece.len().saturating_sub(OVERLAP_BYTES));
     }
     Ok(false)
+}
+
+#[test]
+fn a_secret_in_a_link_or_an_attribute_is_found() {
+    use rustix::fs::{XattrFlags, lsetxattr};
+
+    secrets::add(["larch-4711".into()], []);
+    let directory = tempfile::tempdir().unwrap();
+    let link = directory.path().join("remote");
+    let is_refused = || matches!(check_secrets(directory.path()), Err(NoProof::HasSecret));
+
+    std::os::unix::fs::symlink("db://larch-4711", &link).unwrap();
+    assert!(is_refused());
+    fs::remove_file(link).unwrap();
+    assert!(!is_refused());
+
+    lsetxattr(
+        directory.path(),
+        "user.login",
+        b"larch-4711",
+        XattrFlags::empty(),
+    )
+    .unwrap();
+    assert!(is_refused());
 }
