@@ -9,7 +9,7 @@ use super::{expression, placeholders, spellings};
 
 pub(super) const HIDDEN: &str = "******";
 /// Parts of the names of flags, fields and variables whose value may be a credential.
-const NAMES: &str = r"pass(?:word|wd|phrase|code)|(?:admin|db|require|root|user)pass|masterauth|[_-](?:pass|pwd?)\b|secret|token|jwt|credential|cookie|(?:access|account|admin|api|app|auth|client|db|encryption|hmac|licen[cs]e|master|private|signing)[_.-]?key";
+const NAMES: &str = r"pass(?:word|wd|phrase|code)|(?:admin|db|require|root|user)pass|(?:key|store)pass\b|masterauth|[_.-](?:pass|pwd?)\b|secret|token|jwt|credential|cookie|(?:access|account|admin|api|app|auth|client|db|encryption|hmac|licen[cs]e|master|private|signing)[_.-]?key|(?:deploy|ssh)[_.-]?key(?:\b|_)";
 /// A quote, perhaps escaped for JSON or for a shell.
 const QUOTE: &str = r#"(?:'\\''|'"'"'|\\?["'])"#;
 const QUOTED: &str = r#"(?:[^\n"'\\]|\\[^\n"'])+"#;
@@ -38,6 +38,7 @@ static PLACES: LazyLock<Vec<Regex>> = LazyLock::new(|| {
         r"://[^\s:/@]*:(\d*[^\s/@\d{][^\s/@]*/[^\s@]*)@".into(),
         r"\bhttps?://([^\s:/@]+)@".into(),
         r#"[\w.-]*:([^\s@"']+)@(?:tcp|unix)\("#.into(),
+        format!(r#"(?i)\bjdbc:oracle:\w+:[^\s/@]+/{QUOTE}?([^\s@"']+?){QUOTE}?@"#),
         format!(r"(?i)(?:authorization|x-auth){QUOTE}? *[=:] *{QUOTE}?(?:[\w-]+ +)?({QUOTED})"),
         format!(r"(?i)\bcookie: *({QUOTED})"),
         format!(r"(?i)\bbearer +({word})"),
@@ -71,13 +72,16 @@ pub(super) fn places_of(value: &str) -> Regex {
 
 /// Returns true if a flag, setting or variable with this name and this value holds a credential.
 pub fn is_credential(name: &str, value: &str) -> bool {
-    static NAME: LazyLock<Regex> =
-        LazyLock::new(|| expression(&format!(r"(?i){NAMES}|^-*(?:auth|pass|pwd?|licen[cs]e)$")));
+    static NAME: LazyLock<Regex> = LazyLock::new(|| {
+        expression(&format!(
+            r"(?i){NAMES}|^(?:-*|-D)(?:auth|pass|pwd?|licen[cs]e)$"
+        ))
+    });
     // These names describe a credential, such as `password-file`, or only resemble one, such as `tokenizer`. The token of an
     // etcd cluster is its public name.
     static OTHER: LazyLock<Regex> = LazyLock::new(|| {
         expression(
-            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|cluster.token|(?:^-*|(?:max|min|num)[_-]?)tokens|tokens[_-]|secretar|-pass-|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
+            r"(?i)^-*(?:no|skip|ask)[_-]|tokeniz|cluster.token|(?:^-*|(?:max|min|num)[_-]?)tokens|tokens[_-]|secretar|-pass-|\.pass\.|(?:file|path|dir|stdin|prompt|length|size|count|rate|ttl|timeout|type|method|policy|name|_encryption)$",
         )
     });
     static SWITCH: LazyLock<Regex> = LazyLock::new(|| {
@@ -233,7 +237,9 @@ fn whole_value(previous: &str, argument: &str) -> Option<Credential> {
     while let Some((name, value)) = rest.split_once('=').filter(|(name, _)| is_name(name)) {
         // `PGPASSWORD=$TOKEN psql` is a command for a shell.
         let is_command = value.starts_with(['$', '"', '\'']) && value.contains(' ');
-        if is_credential(name, value) && !is_command {
+        // `-Dpassword=x -Xmx1g` is a list of options for Java.
+        let is_list = name.starts_with("-D") && value.contains(" -");
+        if is_credential(name, value) && !is_command && !is_list {
             return Some(Credential {
                 name: name.into(),
                 range: argument.len() - value.len()..argument.len(),
@@ -317,6 +323,13 @@ mod tests {
             ("mysql|-p§", "oak;4711"),
             ("curl|-H|Cookie: §", "oak=1; elm=4711"),
             ("DBPASS=§", "oak-4711"),
+            ("OPTIONS=-Ddb.pass=§ -Xmx1g", "oak-4711"),
+            ("-Ddb.pwd=§", "oak-4711"),
+            ("-Dpass=§", "oak-4711"),
+            ("-Dstorepass=§", "oak-4711"),
+            ("keytool|-keypass|§", "oak-4711"),
+            ("jdbc:oracle:thin:scott/§@db:1521/app", "oak-4711"),
+            ("SSH_KEY=§", "oak-4711"),
             ("--api-tokens=§", "oak-4711"),
             ("--hmac-key=§", "oak-4711"),
             ("--key=§", "oak-4711"),
@@ -328,7 +341,7 @@ mod tests {
             assert_eq!(found, [secret], "{line}");
         }
 
-        let harmless = "--num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b -p8080 -print0 -pthread -u load.py -pretty --token %ORDEAL_SECRET_TOKEN%";
+        let harmless = "-Dbypass=cache -Dui.compass=north -Dkey=orders -Dopt.pass.order=late --ssh-keygen=builtin SSH_KEY_FILE=id jdbc:oracle:thin:@//db/app --num-tokens=256 --key k1 --auth trust --password --verbose http://db:80/a@b -p8080 -print0 -pthread -u load.py -pretty --token %ORDEAL_SECRET_TOKEN%";
         let arguments = Vec::from_iter(harmless.split(' ').map(String::from));
         assert_eq!(credentials_in(&arguments), [""; 0]);
     }
