@@ -104,16 +104,6 @@ impl RunOptions {
         }
 
         secrets::add(self.variables.secrets(), names);
-
-        // The variables that Ordeal passes on by itself are mostly paths, so only the credentials in them are secrets.
-        let mut variables = self.variables.pairs();
-        if self.plan.runs_one_program() {
-            variables.extend(super::program::environment::choosing_code(Path::new("/")));
-        }
-        for (name, value) in variables {
-            let found = secrets::credentials_of(&name.to_string_lossy(), &value.to_string_lossy());
-            secrets::add_credentials(found);
-        }
     }
 
     /// Prints the notes about flags that have no effect, and the warnings.

@@ -10,7 +10,7 @@ use std::sync::{LazyLock, Mutex};
 use regex::bytes::Regex;
 
 use super::credentials::{self, Credential, HIDDEN};
-use super::{SHORTEST, expression};
+use super::{SHORTEST, SHORTEST_WORD, expression, is_credential};
 use crate::exit::{self, Error};
 use stdx::sync::lock;
 
@@ -29,6 +29,17 @@ pub fn with_current<T>(work: impl FnOnce(&mut Placeholders) -> T) -> T {
     super::add_credentials(current.values.values().cloned());
     super::add([], current.values.keys().cloned());
     result
+}
+
+/// Makes secrets of the credentials in a variable or in a field of a file. A flag or a command that repeats such a credential gets
+/// a placeholder. That placeholder is named after the source, so that a replay finds the value there again.
+pub fn add_credentials_in(source: &str, values: Vec<String>) {
+    with_current(|current| {
+        for value in values.iter().filter(|value| is_distinctive(value)) {
+            current.name_of(&format!("in_{source}"), value);
+        }
+    });
+    super::add_credentials(values);
 }
 
 /// Returns the text with the value of each placeholder. A placeholder without a value stays.
@@ -217,7 +228,12 @@ fn name_for(flag: &str) -> String {
     format!("{PREFIX}{name}")
 }
 
-/// Finds the long ones among these values, where they are neither part of a word nor the name of a flag or a setting.
+/// Returns true if a credential is masked wherever it is a whole word.
+fn is_distinctive(value: &str) -> bool {
+    value.len() >= SHORTEST || value.len() >= SHORTEST_WORD && is_credential("password", value)
+}
+
+/// Finds the distinctive ones among these values, where they are neither part of a word nor the name of a flag or a setting.
 fn occurrences(text: &str, values: &BTreeMap<String, String>) -> Vec<Credential> {
     let is_in_name = |letter: char| letter.is_alphanumeric() || "_.-".contains(letter);
     let name = text.split_once('=').map(|(name, _)| name);
@@ -226,7 +242,7 @@ fn occurrences(text: &str, values: &BTreeMap<String, String>) -> Vec<Credential>
         .map_or(0, str::len);
 
     let mut found = Vec::new();
-    for (name, value) in values.iter().filter(|(_, value)| value.len() >= SHORTEST) {
+    for (name, value) in values.iter().filter(|(_, value)| is_distinctive(value)) {
         for (start, _) in text.match_indices(value) {
             let end = start + value.len();
             let is_in_word = text[..start].ends_with(char::is_alphanumeric)
@@ -329,6 +345,19 @@ mod tests {
             for_display(&words("mysql -poak --setting password=password")),
             words("mysql -p****** --setting password=******")
         );
+    }
+
+    #[test]
+    fn a_command_that_repeats_the_credential_of_a_variable_gets_a_placeholder() {
+        add_credentials_in("OPTIONS", words("Zebra77x x7#Qz 25"));
+
+        let command = "verify Zebra77x x7#Qz 25";
+        let concealed = with_current(|current| current.conceal_text(command));
+        assert_eq!(
+            concealed,
+            "verify %ORDEAL_SECRET_IN_OPTIONS% %ORDEAL_SECRET_IN_OPTIONS_2% 25"
+        );
+        assert_eq!(revealed(&concealed), command);
     }
 
     #[test]

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use compose::{Project, Service, Storage};
-use console::secrets::{self, credentials_in};
+use console::secrets::{self, credentials_in, placeholders};
 
 /// Directory in which a container finds the files of `secrets`.
 const MOUNTED: &str = "/run/secrets";
@@ -22,14 +22,14 @@ pub(super) fn hide(project: &Project) {
         // `${PWD}` and `${HOME}` begin the paths in messages and commands.
         let path = Path::new(&value);
         if !(path.is_absolute() && path.exists()) {
-            secrets::add_credentials(secrets::credentials_of(&name, &value));
+            placeholders::add_credentials_in(&name, secrets::credentials_of(&name, &value));
             values.push(value);
         }
         names.push(name);
     }
 
     for (_, service) in &project.services {
-        secrets::add_credentials(credentials_of(service));
+        placeholders::add_credentials_in(&service.name, credentials_of(service));
         names.extend([service.name.clone(), service.image.clone()]);
     }
     secrets::add(values, names);

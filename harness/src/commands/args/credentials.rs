@@ -1,8 +1,10 @@
 //! Takes the credentials out of the flags of a run, and asks for those that a replay needs.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::{Given, RunArgs, usage};
+use crate::run::program::environment::choosing_code;
 use cluster::os::environment::Variables;
 use console::exit::Error;
 use console::secrets::{self, placeholders};
@@ -16,6 +18,13 @@ pub(super) fn note_variables(variables: &Variables) {
             placeholders.add_variable(&name.to_string_lossy(), &value.to_string_lossy());
         }
     });
+
+    // The variables that Ordeal passes on by itself are mostly paths, so only the credentials in them are secrets.
+    for (name, value) in [variables.pairs(), choosing_code(Path::new("/"))].concat() {
+        let name = name.to_string_lossy();
+        let found = secrets::credentials_of(&name, &value.to_string_lossy());
+        placeholders::add_credentials_in(&name, found);
+    }
 }
 
 /// Replaces the credentials of a target by placeholders.
@@ -28,7 +37,7 @@ pub(super) fn conceal(target: &mut Target) -> Result<(), Error> {
     // The name of a setting may be harmless, although the system file uses the setting as a password.
     let file = databases::file::path_in(&target.system);
     let used = file.map(databases::file::credentials::in_file);
-    let used = used.unwrap_or_default().concat();
+    let used = String::from_iter(used.into_iter().flatten().map(|found| found.value));
     for (name, value) in &mut target.settings {
         if used.contains(&format!("{{setting.{name}}}")) {
             *value = placeholders::with_current(|all| all.conceal_value(name, value));

@@ -18,7 +18,7 @@
 mod answer;
 mod controls;
 mod dump;
-pub(super) mod environment;
+pub(crate) mod environment;
 mod errors;
 mod examination;
 mod failures;
