@@ -152,8 +152,8 @@ pub fn actions(system: &dyn Database) -> Vec<&str> {
     actions::faults(&system.capabilities().actions).collect()
 }
 
-/// Checks whether a fault can act on this database, over these links, in a cluster of `nodes`
-/// nodes. `sandbox` is the user's choice whether runs get one.
+/// Checks whether a fault has a way to act in a run, and whether this machine allows that way. `sandbox` is the user's choice
+/// whether runs get one.
 ///
 /// # Errors
 /// Returns the reason if the fault cannot act.
@@ -164,6 +164,34 @@ pub fn check(
     links: LinkBackend,
     sandbox: Wanted,
 ) -> Result<(), Unsupported> {
+    let (problem, on) = match way_in_run(fault, system, nodes, links)?.machine {
+        Some(Facility::Disks) => (
+            problem_with_disks(sandbox),
+            format!(" on {}", system.name()),
+        ),
+        Some(Facility::Clocks) => (Clock::problem(), String::new()),
+        Some(Facility::Tracing) => (Failpoints::problem(), String::new()),
+        _ => return Ok(()),
+    };
+    problem.map_or(Ok(()), |reason| {
+        Err(Unsupported {
+            what: format!("the fault {} cannot act{on} here", fault.name),
+            reason,
+            or_flag: None,
+        })
+    })
+}
+
+/// Returns the way in which a fault acts on this database, over these links, in a cluster of `nodes` nodes.
+///
+/// # Errors
+/// Returns the reason if the fault cannot act.
+pub fn way_in_run(
+    fault: &Fault,
+    system: &dyn Database,
+    nodes: u16,
+    links: LinkBackend,
+) -> Result<Way, Unsupported> {
     let name = fault.name;
     if let Some(reason) = fault.unsupported_reason(system.capabilities().layout(nodes).total()) {
         return Err(Unsupported {
@@ -184,22 +212,7 @@ pub fn check(
         });
     }
     if let Some(way) = here.iter().find(|way| way.suits(system.capabilities())) {
-        let (problem, on) = match way.machine {
-            Some(Facility::Disks) => (
-                problem_with_disks(sandbox),
-                format!(" on {}", system.name()),
-            ),
-            Some(Facility::Clocks) => (Clock::problem(), String::new()),
-            Some(Facility::Tracing) => (Failpoints::problem(), String::new()),
-            _ => return Ok(()),
-        };
-        return problem.map_or(Ok(()), |reason| {
-            Err(Unsupported {
-                what: format!("the fault {name} cannot act{on} here"),
-                reason,
-                or_flag: None,
-            })
-        });
+        return Ok(*way);
     }
     let or = match way_on(fault, system.capabilities()) {
         Some(way) if way.is_by_packets() => ", or --links packets",

@@ -84,7 +84,8 @@ pub fn main(system_files: build::Carried) -> ExitCode {
         }
         UserCommand::Runs(command) => stored_runs::act(&command),
         UserCommand::List { what, name, system } => {
-            list::print(&what, name.as_deref(), system.as_deref()).map(|()| RunVerdict::Valid)
+            list::print(what.as_deref(), name.as_deref(), system.as_deref())
+                .map(|()| RunVerdict::Valid)
         }
     });
     match done {

@@ -5,17 +5,26 @@ use std::sync::Arc;
 use databases::Database;
 use nemesis::faults::{self, Fault};
 use nemesis::{needs, schedule, support};
+use sandbox::isolation::Wanted;
 
+use crate::commands::args;
 use console::closest::no_such;
 use console::exit::{self, Error};
 use console::stdout::print_line;
+
+/// The lists that are meant for people.
+const LISTS: [&str; 5] = ["faults", "schedules", "workloads", "systems", "bugs"];
 
 /// Prints the list `what`. `name` selects one entry, if the list supports that. `system` is the value of
 /// `--system`.
 ///
 /// # Errors
 /// The list or the entry does not exist: exit code 64.
-pub fn print(what: &str, name: Option<&str>, system: Option<&str>) -> Result<(), Error> {
+pub fn print(what: Option<&str>, name: Option<&str>, system: Option<&str>) -> Result<(), Error> {
+    let Some(what) = what else {
+        let text = format!("say what to list: {}", LISTS.join(", "));
+        return Err(Error::new(exit::USAGE, text));
+    };
     if let Some(system) = system {
         return for_system(what, name, system);
     }
@@ -49,7 +58,7 @@ pub fn print(what: &str, name: Option<&str>, system: Option<&str>) -> Result<(),
         }
         ("faults", None) => all_faults(),
         ("faults", Some(name)) => match databases::named(name) {
-            Ok(system) => faults_of(&*system),
+            Ok(system) => faults_of(&*system)?,
             Err(error) if databases::file::is_file(name) => return Err(error),
             Err(_) => one_fault(name, &databases::all()?)?,
         },
@@ -74,7 +83,7 @@ fn for_system(what: &str, name: Option<&str>, system: &str) -> Result<(), Error>
     let system = databases::named(system)?;
     match name {
         Some(name) => one_fault(name, &[system])?,
-        None => faults_of(&*system),
+        None => faults_of(&*system)?,
     }
     Ok(())
 }
@@ -102,11 +111,27 @@ fn all_faults() {
     );
 }
 
-/// Prints the faults that can act on a database, and then its operator actions.
-fn faults_of(system: &dyn Database) {
+/// Prints the faults that a run of a database accepts by default, then those that need a flag, and then the operator actions.
+fn faults_of(system: &dyn Database) -> Result<(), Error> {
     let can = system.capabilities();
+    let nodes = args::nodes(None, system)?;
+    let links = support::usual_links(system, Wanted::Auto);
+
     let all = faults::FAULTS.iter();
-    fault_rows(all.filter(|fault| needs::can_act_on(fault, can)));
+    let (accepted, refused): (Vec<&Fault>, Vec<&Fault>) = all
+        .filter(|fault| needs::can_act_on(fault, can))
+        .partition(|fault| support::way_in_run(fault, system, nodes, links).is_ok());
+    fault_rows(accepted.into_iter());
+
+    if !refused.is_empty() {
+        let names = Vec::from_iter(refused.iter().map(|fault| fault.name));
+        print_line!("");
+        print_line!(
+            "The default is --nodes {nodes} --links {}. These faults need more nodes or other links: {}.",
+            links.name(),
+            names.join(", ")
+        );
+    }
 
     let actions = support::actions(system);
     if !actions.is_empty() {
@@ -120,6 +145,7 @@ fn faults_of(system: &dyn Database) {
         let about = can.actions[name].about.as_deref();
         print_line!("{name:16} {}", about.unwrap_or(faults::record(name).about));
     }
+    Ok(())
 }
 
 fn fault_rows<'a>(faults: impl Iterator<Item = &'a Fault>) {
@@ -198,10 +224,7 @@ fn table(what: &str) -> Result<(), Error> {
             demonstrations();
             return Ok(());
         }
-        _ => {
-            let known = ["faults", "schedules", "workloads", "systems", "bugs"];
-            return Err(Error::new(exit::USAGE, no_such("list", what, &known)));
-        }
+        _ => return Err(Error::new(exit::USAGE, no_such("list", what, &LISTS))),
     };
     let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
     for (name, about) in rows {

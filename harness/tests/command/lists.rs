@@ -60,3 +60,23 @@ fn doctor_begins_with_a_summary_that_agrees_with_its_details() {
         "{said}"
     );
 }
+
+#[test]
+fn the_list_for_a_system_file_respects_its_number_of_nodes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("db.toml");
+    let text =
+        "format = 1\nnode.command = ['sleep', '9']\nclient.driver = 'etcd'\ncluster.nodes = 1";
+    std::fs::write(&file, text).expect("a system file");
+
+    let list = printed(&["list", "faults", "--system", &file.to_string_lossy()]);
+    let (rows, hint) = list.split_once("\n\n").expect("two paragraphs");
+    assert!(
+        names(rows).contains(&"kill") && !names(rows).contains(&"partition"),
+        "{list}"
+    );
+    assert!(
+        hint.contains("--nodes 1") && hint.contains("partition"),
+        "{list}"
+    );
+}

@@ -23,6 +23,7 @@ const LINES: &[&str] = &[
     "list workloads",
     "list schedules",
     "list systems",
+    "list",
     "list comets",
     "list faults comet",
     "list faults --system etdc",

@@ -15,6 +15,8 @@ use records::plan::MOST_KEYS;
 use records::series::campaign::{DISK_LIMIT_MB, Shard};
 use verdict::keep::Keep;
 
+/// Default of `--nodes`, which a database may change.
+pub(super) const DEFAULT_NODES: u16 = 5;
 /// Shortest and longest budget of a campaign, in seconds.
 pub const BUDGET: [f64; 2] = [10.0, 30.0 * 86_400.0];
 
@@ -34,7 +36,7 @@ pub struct RunArgs {
     #[arg(long, default_value = "node", help_heading = TESTED)]
     pub system: String,
     /// Number of nodes, 1 to 9. A system file can change the default.
-    #[arg(long, default_value = "5", allow_negative_numbers = true, value_parser = whole::<u16>(1, 9), help_heading = TESTED)]
+    #[arg(long, default_value_t = DEFAULT_NODES, allow_negative_numbers = true, value_parser = whole::<u16>(1, 9), help_heading = TESTED)]
     pub nodes: u16,
     /// The database's binary or image [default: the program that the system file names; for node, a build from this
     /// checkout or the file beside ordeal].

@@ -147,7 +147,7 @@ pub enum UserCommand {
     List {
         /// What to list: `faults`, `schedules`, `workloads`, `systems` or `bugs`. These lists are meant for scripts:
         /// `fault-names`, `bug-names`, `bug-commands`, `bugs-by-fault` and `bug-flags NAME`.
-        what: String,
+        what: Option<String>,
         /// Show only this entry: the settings of a fault, the text of a schedule, or the flags that expose a bug.
         name: Option<String>,
         /// With `faults`: list only the faults that work with this database, and add its operator actions. Give a name,
@@ -347,7 +347,7 @@ fn fresh_plan(
     let complete = system.with_roles(args.binary.as_deref(), &args.calls.may_kill)?;
     let system = complete.as_deref().unwrap_or(system);
     let can = system.capabilities();
-    args.nodes = nodes(args.nodes, given.has("nodes"), system)?;
+    args.nodes = nodes(given.has("nodes").then_some(args.nodes), system)?;
 
     // The usual fault needs links. A single server has none, and neither has etcd in a default container.
     let is_single =
@@ -412,30 +412,32 @@ fn search_budget(text: &str) -> Result<u32, String> {
     }
 }
 
-/// Returns the size of the cluster. `asked` is the value of `--nodes`, or its default.
+/// Returns the size of the cluster. `given` is the value of `--nodes`.
 ///
 /// # Errors
 /// The user gave more than the database can have: exit code 64.
-fn nodes(asked: u16, is_given: bool, system: &dyn databases::Database) -> Result<u16, Error> {
+pub(super) fn nodes(given: Option<u16>, system: &dyn databases::Database) -> Result<u16, Error> {
     let (usual, most) = (
         system.capabilities().usual_nodes,
         system.capabilities().max_nodes,
     );
     let least = system.capabilities().min_nodes;
-    match is_given {
-        false => Ok(usual.unwrap_or(asked).max(least).min(most)),
-        true if system.capabilities().services.len() > 1 && !(least..=most).contains(&asked) => {
+    match given {
+        None => Ok(usual.unwrap_or(flags::DEFAULT_NODES).max(least).min(most)),
+        Some(asked)
+            if system.capabilities().services.len() > 1 && !(least..=most).contains(&asked) =>
+        {
             Err(usage(format!(
                 "--nodes {asked}: the services under test of {} can have {least} to {most} nodes: drop --nodes, or choose one with --service",
                 system.name()
             )))
         }
-        true if asked < least => Err(usage(format!(
+        Some(asked) if asked < least => Err(usage(format!(
             "--nodes {asked} is too few for {}, whose min_nodes is {least}: drop --nodes",
             system.name()
         ))),
-        true if asked <= most => Ok(asked),
-        true => Err(usage(format!(
+        Some(asked) if asked <= most => Ok(asked),
+        Some(asked) => Err(usage(format!(
             "--nodes {asked} is too many for {}, whose max_nodes is {most}: drop --nodes",
             system.name()
         ))),
