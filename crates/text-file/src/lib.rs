@@ -31,7 +31,8 @@ pub fn read_at_most(path: &Path, most_mib: u64) -> io::Result<String> {
     let text = from_reader(&mut input);
 
     if input.limit() == 0 {
-        let problem = format!("larger than the limit of {most_mib} MiB; check the file's name");
+        let problem =
+            format!("larger than the limit of {most_mib} MiB; shorten the file, or check its name");
         return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
     }
     text

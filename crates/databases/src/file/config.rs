@@ -738,8 +738,8 @@ mod tests {
         for (from, to, part) in [
             (
                 "format = 1",
-                "format = 2",
-                "my.toml:2: format = 2: this harness reads format 1",
+                "format = 2\nnew_field = 1",
+                "my.toml:2: format = 2: this Ordeal reads formats up to 1; upgrade Ordeal",
             ),
             (
                 "{id}",

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use serde::Deserialize as _;
 use toml::Spanned;
-use toml::de::{DeTable, Deserializer};
+use toml::de::{DeTable, Deserializer, ValueDeserializer};
 
 use super::config::Config;
 use super::places::{Places, Source, quoted};
@@ -190,6 +190,17 @@ fn of_toml(error: toml::de::Error) -> Wrong {
 
 fn checked(source: &Arc<Source>, root: Spanned<DeTable<'_>>) -> Result<Config, Wrong> {
     let (text, places) = (&source.text, Places::new(source, root.get_ref()));
+
+    // A newer format may have fields that this release would call mistakes.
+    let format = root.get_ref().get("format");
+    let format =
+        format.and_then(|value| u32::deserialize(ValueDeserializer::from(value.clone())).ok());
+    if let Some(format) = format.filter(|format| *format > FORMAT) {
+        let problem =
+            format!("format = {format}: this Ordeal reads formats up to {FORMAT}; upgrade Ordeal");
+        return Err((places.position("format", None), problem));
+    }
+
     let mut config = Config::deserialize(Deserializer::from(root.clone())).map_err(|error| {
         let (at, problem) = of_toml(error);
         // The words of serde would be confused with the table `variants`.
@@ -211,8 +222,7 @@ fn checked(source: &Arc<Source>, root: Spanned<DeTable<'_>>) -> Result<Config, W
         }
     })?;
     if config.format != FORMAT {
-        let format = config.format;
-        let problem = format!("format = {format}: this harness reads format {FORMAT}");
+        let problem = format!("format = {}: write format = {FORMAT}", config.format);
         return Err((places.position("format", None), problem));
     }
     config.places = places;

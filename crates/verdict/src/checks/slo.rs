@@ -34,7 +34,17 @@ pub struct Slo {
 /// The file is missing: exit code 66. It is not JSON of this form, has no limit at all, or has a
 /// limit that is not a positive number: exit code 65.
 pub fn read(path: &Path) -> Result<Slo, Error> {
-    let slo: Slo = records::parse_json(path, text_file::read_at_most(path, 1))?;
+    let text = text_file::read_at_most(path, 1);
+    if let Err(error) = &text
+        && error.kind() == std::io::ErrorKind::InvalidData
+    {
+        return Err(Error::new(
+            exit::DAMAGED,
+            format!("{} is {error}", path.display()),
+        ));
+    }
+
+    let slo: Slo = records::parse_json(path, text)?;
     let limits = slo.limits();
     let damaged = |what: &str| {
         let message = format!(
@@ -157,6 +167,12 @@ mod tests {
         worst_recovery_ns: Some(90_000_000),
         never_recovered: false,
     };
+
+    #[test]
+    fn a_file_above_the_limit_is_not_called_damaged() {
+        let refusal = read(Path::new("/dev/zero")).unwrap_err().to_string();
+        assert!(refusal.starts_with("/dev/zero is larger than"), "{refusal}");
+    }
 
     #[test]
     fn each_limit_is_held_against_its_own_figure() {

@@ -181,7 +181,9 @@ pub(super) fn parse(text: &str) -> Result<Vec<Entry>, (usize, String)> {
         )
     })?;
     if let Some(format) = content.format.filter(|format| *format.get_ref() != FORMAT) {
-        let problem = format!("this harness reads known failures of format = {FORMAT}");
+        let problem = format!(
+            "this Ordeal reads known failures of format = {FORMAT}; for a newer format, upgrade Ordeal"
+        );
         return Err((line_at(format.span().start), problem));
     }
 

@@ -98,7 +98,9 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
     {
         Some((_, Some(format))) if format == FORMAT => {}
         Some((format, _)) => {
-            let text = format!("this Ordeal reads campaigns of format = {FORMAT}");
+            let text = format!(
+                "this Ordeal reads campaigns of format = {FORMAT}; for a newer format, upgrade Ordeal"
+            );
             reader.mistake(format.span().start, text);
         }
         None => reader.mistake(0, format!("format is missing: write format = {FORMAT}")),
