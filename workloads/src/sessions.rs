@@ -4,6 +4,7 @@
 //!
 //! Writes are still linearizable, which the workload's own check tests. So a read of a register *misses* each write of its
 //! key that began after the write of the value that it found had ended. A read of a list misses the elements that it lacks.
+//! A scan is a read of each key in its range.
 //!
 //! | guarantee | a read must not miss |
 //! |---|---|
@@ -13,8 +14,9 @@
 //!
 //! Sequential consistency also needs one order of all operations of each register.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
+use checker::history::Scan;
 use checker::models::register;
 use checker::sequential::{self, Ordered};
 use checker::{
@@ -27,6 +29,7 @@ use smol_str::SmolStr;
 use crate::allowances::{Access, Allowances, lenient};
 use crate::ledger::Effect;
 use crate::register::Register;
+use crate::scan::rows::scans;
 use crate::translate::only;
 use crate::violation::violation;
 use Guarantee::{MonotonicReads, ReadYourWrites};
@@ -81,8 +84,8 @@ struct Newest {
     through: usize,
 }
 
-fn keys(history: &History) -> HashMap<SmolStr, Key> {
-    let mut keys: HashMap<SmolStr, Key> = HashMap::new();
+fn keys(history: &History) -> BTreeMap<SmolStr, Key> {
+    let mut keys: BTreeMap<SmolStr, Key> = BTreeMap::new();
 
     for (number, operation) in history.operations().iter().enumerate() {
         let is_ok = operation.outcome == Outcome::Ok;
@@ -110,10 +113,43 @@ fn keys(history: &History) -> HashMap<SmolStr, Key> {
     keys
 }
 
+/// Returns what a scan has found in each written key of its range.
+fn found_by(scan: Scan<'_>, keys: &BTreeMap<SmolStr, Key>) -> Vec<(SmolStr, Vec<i64>)> {
+    let rows: HashMap<_, _> = scan.rows().collect();
+    let in_range = keys
+        .range::<SmolStr, _>(scan.from..)
+        .take_while(|(name, _)| *name < scan.to);
+
+    let found = in_range.filter_map(|(name, key)| {
+        let values = match rows.get(name) {
+            Some(value) => vec![value.as_i64().or_else(|| key.only_value())?],
+            None => Vec::new(),
+        };
+        Some((name.clone(), values))
+    });
+    found.collect()
+}
+
 impl Key {
-    /// Returns the write of a value. `None` unless there is exactly one.
-    fn source(&mut self, value: i64) -> Option<&mut Write> {
-        match self.sources.get(&Some(value))?[..] {
+    /// Returns the value that the key has if a listing shows its name. `None` if the key has several values.
+    fn only_value(&self) -> Option<i64> {
+        let mut values = self.sources.keys().flatten();
+        values.next().filter(|_| values.next().is_none()).copied()
+    }
+
+    /// Returns the values of the writes that a client's read has found. An absent key shows a delete only to a client that has
+    /// read the key before. Any other client may see the time before the first write.
+    fn shown_by(&self, values: &[i64], client: Process) -> Vec<Option<i64>> {
+        let has_read = |write: &Write| write.readers.contains_key(&client);
+        if values.is_empty() && !self.has_lease && self.writes.iter().any(has_read) {
+            return vec![None];
+        }
+        values.iter().copied().map(Some).collect()
+    }
+
+    /// Returns the write of a value, or the delete. `None` unless there is exactly one.
+    fn source(&mut self, value: Option<i64>) -> Option<&mut Write> {
+        match self.sources.get(&value)?[..] {
             [(position, _)] => Some(&mut self.writes[position]),
             _ => None,
         }
@@ -192,7 +228,7 @@ impl Sessions {
     fn reads(
         &self,
         history: &History,
-        keys: &mut HashMap<SmolStr, Key>,
+        keys: &mut BTreeMap<SmolStr, Key>,
     ) -> Result<usize, Box<Violation>> {
         let mut sessions: HashMap<Process, Option<Newest>> = HashMap::new();
         let mut bound = 0;
@@ -204,25 +240,33 @@ impl Sessions {
             };
             let client = history.columns().process(operation.invoke());
             let newest = sessions.entry(client).or_default();
-            let access = Access::of(history, operation);
+            let mut access = Access::of(history, operation);
+            access
+                .saw
+                .extend(scans(history, operation).flat_map(|scan| found_by(scan, keys)));
 
-            // The reads of one transaction do not bind each other.
+            // The reads of one transaction or scan do not bind each other.
+            let mut is_bound = false;
             for (name, values) in &access.saw {
                 let key = keys.get(name).filter(|key| !key.has_lease);
                 let Some((key, newest)) = key.zip(*newest) else {
                     continue;
                 };
-                bound += 1;
+                is_bound = true;
                 for missed in key.missed(values, end, newest.write.min(through - 1)) {
                     if let Some(violation) = self.judge(history, name, through, missed, newest) {
                         return Err(Box::new(violation));
                     }
                 }
             }
+            bound += usize::from(is_bound);
 
             for (name, values) in access.saw.iter().filter(|_| self.has(MonotonicReads)) {
-                for value in values {
-                    if let Some(source) = keys.get_mut(name).and_then(|key| key.source(*value)) {
+                let Some(key) = keys.get_mut(name) else {
+                    continue;
+                };
+                for value in key.shown_by(values, client) {
+                    if let Some(source) = key.source(value) {
                         source.readers.entry(client).or_insert(through);
                         let write = source.operation;
                         *newest = Some(Newest { write, through }).max(*newest);
@@ -240,7 +284,7 @@ impl Sessions {
 
 /// Finds a register whose operations have no order that keeps the order of each client. Real time does not order writes that
 /// overlap, but all clients must still see them in one order.
-fn unordered_register(history: &History, keys: &HashMap<SmolStr, Key>) -> Option<Violation> {
+fn unordered_register(history: &History, keys: &BTreeMap<SmolStr, Key>) -> Option<Violation> {
     let is_of_register = |number: usize| {
         let key = history.key(&history.operations()[number]);
         key.is_some_and(|key| keys.get(key).is_some_and(|key| !key.is_special))

@@ -251,3 +251,37 @@ fn a_client_that_misses_its_own_append_breaks_the_sessions_and_a_named_model_wha
         );
     }
 }
+
+/// Client 0 writes the key `k0` and deletes it. Then a client scans, and each time finds the key or does not.
+fn scans_after_delete(client: usize, finds: &[bool]) -> History {
+    let changes = [("write", json!(1)), ("delete", Value::Null)];
+    let changes = changes.into_iter().flat_map(|(verb, value)| {
+        [Kind::Invoke, Kind::Ok].map(|kind| Event {
+            f: verb.into(),
+            ..event(0, kind, 0, true, value.clone())
+        })
+    });
+
+    let scans = finds.iter().flat_map(|finds| {
+        let rows = Vec::from_iter(finds.then(|| json!(["k0", 1])));
+        [
+            (Kind::Invoke, json!(["k0", "k9"])),
+            (Kind::Ok, json!(["k0", "k9", rows])),
+        ]
+        .map(|(kind, value)| Event::new(0, Process::Client(client as u64), kind, "scan", value))
+    });
+    history(changes.chain(scans))
+}
+
+#[test]
+fn a_scan_must_neither_miss_a_change_of_its_client_nor_go_back() {
+    let own = single(&[Guarantee::ReadYourWrites]);
+    assert_eq!(judge(&own, &scans_after_delete(0, &[true])), Valid::No);
+    assert_eq!(judge(&own, &scans_after_delete(1, &[true])), Valid::Yes);
+
+    let monotonic = single(&[Guarantee::MonotonicReads]);
+    let forwards = scans_after_delete(1, &[false, true, false]);
+    let backwards = scans_after_delete(1, &[true, false, true]);
+    assert_eq!(judge(&monotonic, &forwards), Valid::Yes);
+    assert_eq!(judge(&monotonic, &backwards), Valid::No);
+}
