@@ -311,7 +311,9 @@ impl Interpreter {
             self.bursts = bursts.map(|count| count + 1);
         }
 
-        while !over && !self.pending && !self.free.is_empty() {
+        // If all free workers are skipped, the generator waits for a busy worker.
+        let mut skipped = 0;
+        while !over && !self.pending && skipped < self.free.len() {
             let (now, due) = (Instant::now(), self.slot);
             if phase.rate > 0.0 {
                 if self.slot > now {
@@ -331,12 +333,16 @@ impl Interpreter {
                 worker,
             }) {
                 Next::Invoke(request) => {
+                    skipped = 0;
                     self.free.pop_front();
                     let due = phase.is_open.then_some(due);
                     self.invoke(&mut phase, worker, request, due);
                 }
                 Next::Pending => (self.pending, self.slot) = (true, due),
-                Next::Skip => self.free.rotate_left(1),
+                Next::Skip => {
+                    skipped += 1;
+                    self.free.rotate_left(1);
+                }
                 Next::Done => over = true,
             }
         }

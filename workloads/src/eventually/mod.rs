@@ -77,7 +77,7 @@ pub struct Owed {
 enum Sign {
     Done,
     NotYet,
-    /// The wait begins again, because a watch has advanced, or because a lock may have a new holder.
+    /// The wait begins again, because a watch has advanced or gets a second try, or because a lock may have a new holder.
     Restart,
     Nothing,
 }
@@ -104,12 +104,14 @@ impl Owed {
     fn take_reply(&mut self, reply: &Event) -> Sign {
         let is_ok = reply.kind == Kind::Ok;
         let error = reply.error.as_deref().unwrap_or_default().to_lowercase();
-        self.last = Some(reply.clone());
+        let is_first = self.last.replace(reply.clone()).is_none();
 
         match self.duty {
             Duty::Watch => match resume(&mut self.op, reply) {
                 Some(next) if next <= self.goal => Sign::Restart,
                 None if is_ok => Sign::NotYet,
+                // The client of a new watch may still have a connection that a fault has broken.
+                None if is_first && self.worker.is_none() => Sign::Restart,
                 _ => Sign::Done,
             },
             Duty::Expiry if !is_ok => Sign::Nothing,

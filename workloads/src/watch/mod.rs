@@ -246,7 +246,7 @@ impl Checker for Changes {
             _ => (
                 Valid::Yes,
                 format!(
-                    "Valid: {reported} reported changes came once and in order, and none is missing."
+                    "Valid: {reported} reported changes came once, in order and without a gap."
                 ),
             ),
         };
