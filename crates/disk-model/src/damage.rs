@@ -201,6 +201,32 @@ impl<F: Copy + Ord + Hash, B: Clone, U: Clone> Volatile<F, B, U> {
         all
     }
 
+    /// Returns true if the disk has all the data again that it had at an earlier time: no later sync, entry or overwrite survives.
+    pub fn is_rewound_to(&self, time_ns: u64, damage: &Damage<F, B>, now_ns: u64) -> bool {
+        let mut entries = self.journal.entries().filter(|it| it.at_ns >= time_ns);
+        let keeps_overwrite = |file: &F, change: &Pending<B>| {
+            let Effect::Write {
+                bytes, old_length, ..
+            } = &change.effect
+            else {
+                return false;
+            };
+            let of_file = damage.files.get(file);
+            let lost = of_file.and_then(|it| it.writes.get(&change.position));
+            let lost = ByteSet::from_iter(lost.into_iter().flatten().cloned());
+            bytes.start < *old_length && !lost.gaps(&common(bytes, &(0..*old_length))).is_empty()
+        };
+
+        // The journal no longer has the entries that a sync or their age has committed.
+        self.last_sync_ns < time_ns
+            && now_ns < time_ns + EXT4_COMMITS_NS
+            && entries.all(|entry| damage.entries.contains_key(&entry.position))
+            && self.files.iter().all(|(file, unsynced)| {
+                let mut later = unsynced.changes.iter().filter(|it| it.at_ns >= time_ns);
+                !later.any(|change| keeps_overwrite(file, change))
+            })
+    }
+
     /// Returns true if the model also lets a file keep all its data and its length, beside the rest of this damage.
     pub fn can_stay_intact(&self, file: F, damage: &Damage<F, B>) -> bool {
         let is_own = |entry: &&Entry<F, U>| matches!(entry.step, Step::Resized(it) if it == file);

@@ -94,11 +94,15 @@ impl<B: Clone> Unsynced<B> {
         self.changes.back().map(|change| change.position)
     }
 
-    /// Returns the time of the oldest change, if the file has only been continued: its first bytes are durable, it was not
+    /// Returns the time of the oldest change, if the file has only been continued: it has a durable beginning, it was not
     /// cut, and no sync has failed.
     pub(crate) fn continued_since_ns(&self) -> Option<u64> {
         let continues = |change: &Pending<B>| match &change.effect {
-            Effect::Write { bytes, .. } => bytes.start > 0,
+            Effect::Write {
+                bytes,
+                old_length,
+                fills_hole,
+            } => bytes.start > 0 || *old_length > 0 && !fills_hole,
             Effect::Growth { from, to } | Effect::Resize { from, to } => from <= to,
         };
         let oldest_ns = self.changes.iter().map(|change| change.at_ns).min();

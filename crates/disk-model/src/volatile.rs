@@ -74,7 +74,7 @@ pub struct Volatile<F, B, U> {
     inodes: BTreeMap<F, InodeTimes>,
     /// Files that were cut to no length, and not closed with new content since.
     emptied: BTreeSet<F>,
-    last_sync_ns: u64,
+    pub(crate) last_sync_ns: u64,
     /// Time until which syncs would have committed a journal that commits in order, as those of ext4 and XFS do.
     pub(crate) committed_ns: Option<u64>,
     aged_ns: u64,
@@ -465,6 +465,7 @@ impl<F: Copy + Ord + Hash, B: Clone, U: Clone> Volatile<F, B, U> {
     ) -> Self {
         let mut part = Volatile::new(self.model);
         part.committed_ns = self.committed_ns;
+        part.last_sync_ns = self.last_sync_ns;
 
         let entries = std::mem::take(&mut self.journal.0).into_iter();
         (part.journal.0, self.journal.0) = entries.partition(|entry| has_entry(entry));

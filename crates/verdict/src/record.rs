@@ -10,6 +10,7 @@ use records::result::liveness::Liveness;
 use records::result::node_names::NodeNames;
 use records::result::verdict::VerdictFile;
 use records::run::inspection;
+use records::run::run_end::RunEnd;
 use records::series::record::Record;
 
 use crate::{checks, failures};
@@ -40,6 +41,8 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
     };
     let failures = failures::all_of(directory, &verdict);
 
+    let ending = records::run::load::ending(directory).ok().flatten();
+
     let worst = verdict.verdicts.first();
     let names = NodeNames::new(&plan.layout());
     Record {
@@ -59,7 +62,8 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
             .assertions,
         liveness: liveness(&verdict, &names),
         unmet: verdict.unmet(),
-        template: template(directory, plan),
+        version: ending.as_ref().and_then(failures::first_version),
+        template: template(ending, plan),
         commands_run: verdict.commands_run(),
         decided: Some(verdict.decided()),
         start_crashes: Vec::from_iter(
@@ -83,9 +87,9 @@ fn liveness(verdict: &VerdictFile, names: &NodeNames) -> Liveness {
     liveness
 }
 
-fn template(directory: &Path, plan: &Plan) -> Option<String> {
+fn template(ending: Option<RunEnd>, plan: &Plan) -> Option<String> {
     let planned = plan.stimulus.commands.as_ref()?.template.clone();
-    planned.or_else(|| records::run::load::ending(directory).ok()??.template)
+    planned.or_else(|| ending?.template)
 }
 
 /// Reads the verdict of a run. `None` if it has none.

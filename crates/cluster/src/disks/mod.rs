@@ -350,7 +350,7 @@ impl<'a> DiskControl<'a> {
 
         // The ages count back from the time of the record, and must not be too short.
         let time_ns = self.0.now_ns();
-        for age_ns in lost.appended_within_ns.values_mut() {
+        for age_ns in lost.written_within_ns.values_mut() {
             *age_ns += time_ns - began_ns;
         }
         self.0.observe(&Observation::PowerLoss {

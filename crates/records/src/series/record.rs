@@ -68,6 +68,9 @@ pub struct Record {
     /// The workload that really ran.
     #[serde(default)]
     pub drawn_workload: String,
+    /// Version of the database at the start of the run, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// The user's labels.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub labels: BTreeMap<String, String>,

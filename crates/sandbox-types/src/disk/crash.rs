@@ -379,7 +379,8 @@ impl CrashCause {
         Vec::from_iter(BTreeSet::from_iter(paths)).join(" and ")
     }
 
-    fn blamed_calls(&self) -> &[CrashCall] {
+    /// Returns the calls whose loss or failure is the cause.
+    pub fn blamed_calls(&self) -> &[CrashCall] {
         match self {
             CrashCause::MissingSync { lost, .. } | CrashCause::Order { lost, .. } => lost,
             CrashCause::NotAtomic { write: call, .. } | CrashCause::FailedSync { sync: call } => {

@@ -33,10 +33,11 @@ pub struct Lost {
     /// One damaged file for each [`pattern`], the worst first. A file goes by the last name that it had before the loss.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub damaged: Vec<String>,
-    /// The patterns whose files lost only bytes that were appended to durable ones. Each has the longest time for which such bytes
-    /// had been unsynced, in nanoseconds. Older data is intact in these files.
+    /// The patterns of the damaged files whose older data is intact. Each has the longest time for which the lost bytes had been
+    /// unsynced, in nanoseconds.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub appended_within_ns: BTreeMap<String, u64>,
+    #[serde(alias = "appended_within_ns")]
+    pub written_within_ns: BTreeMap<String, u64>,
 }
 
 /// Lost change of one file or folder.

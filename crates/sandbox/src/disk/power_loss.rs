@@ -42,6 +42,16 @@ impl Names {
         let losses = own.random_losses(loss, |file| file.last_position() < first_start, rng);
         let damage = own.damage(&losses, now.at_ns);
 
+        // An undone overwrite can destroy older data if a later change survives, such as the removal of a log after a checkpoint.
+        let mut intact_until_ns = BTreeMap::new();
+        for (id, of_file) in &damage.files {
+            let is_appended = of_file.restored.iter().all(|(_, before)| before.is_blank());
+            let since_ns = of_file
+                .continued_since_ns
+                .filter(|since_ns| is_appended || own.is_rewound_to(*since_ns, &damage, now.at_ns));
+            intact_until_ns.extend(since_ns.map(|since_ns| (*id, since_ns)));
+        }
+
         let mut undone = Vec::new();
         let mut lost = Vec::new();
         for (position, facts) in damage.entries.iter().rev() {
@@ -78,21 +88,16 @@ impl Names {
         self.release(&own.commit(|_| true));
 
         let mut changes = Vec::new();
-        let mut appended_ns = BTreeMap::new();
+        let mut written_ns = BTreeMap::new();
         for (file, (path, change), facts) in lost {
             let last = last_names
                 .get(&file)
                 .map_or(path.clone(), |last| text(last));
 
             // `None` is the minimum, so any other damage to such a file counts.
-            let of_data = damage
-                .files
-                .get(&file)
-                .filter(|_| matches!(change, Change::Data { .. }));
-            let since_ns = of_data.and_then(appended_since_ns);
-            let oldest_ns = appended_ns
-                .entry(pattern(last.as_ref()))
-                .or_insert(since_ns);
+            let is_data = matches!(change, Change::Data { .. });
+            let since_ns = intact_until_ns.get(&file).copied().filter(|_| is_data);
+            let oldest_ns = written_ns.entry(pattern(last.as_ref())).or_insert(since_ns);
             *oldest_ns = since_ns.min(*oldest_ns);
 
             changes.push((LostChange::new(path, change, facts, own.model()), last));
@@ -100,8 +105,8 @@ impl Names {
 
         let mut lost = Lost::new(changes);
         let now_ns = self.mounted.elapsed().as_nanos() as u64;
-        for (files, since_ns) in appended_ns {
-            lost.appended_within_ns
+        for (files, since_ns) in written_ns {
+            lost.written_within_ns
                 .extend(since_ns.map(|since_ns| (files, now_ns.saturating_sub(since_ns))));
         }
         Ok(lost)
@@ -204,12 +209,6 @@ fn restore(file: &File, damage: &FileDamage<OldBytes>) -> io::Result<Vec<u64>> {
         }
     }
     Ok(changed)
-}
-
-/// Returns since when a file had unsynced bytes, if the lost ones had replaced no data.
-fn appended_since_ns(damage: &FileDamage<OldBytes>) -> Option<u64> {
-    let is_appended = damage.restored.iter().all(|(_, before)| before.is_blank());
-    damage.continued_since_ns.filter(|_| is_appended)
 }
 
 /// Returns `None` if the lost writes had not changed any byte.

@@ -1,5 +1,7 @@
 //! A failure as one check sees it. Other checks may see the same event.
 
+use checker::AnomalyKind;
+
 use crate::failures::evidence::{Contradiction, Evidence, NodeFailure, Proof};
 use crate::failures::scope::Scope;
 use crate::failures::{Class, Symptom};
@@ -198,6 +200,19 @@ impl CheckFailure {
         let last_seen_ns = loss.and_then(|loss| loss.proof.missed.as_ref()?.end_ns);
 
         last_seen_ns.or(self.time.shown_ns)
+    }
+
+    /// Returns the start of the first write that it has lost or missed. `None` for any other failure.
+    pub(super) fn written_ns(&self) -> Option<u64> {
+        let found = self.contradiction()?;
+        let is_stale = found.proof.anomaly == Some(AnomalyKind::StaleRead);
+        let own = found
+            .loss_ns
+            .as_ref()
+            .or(found.span_ns.as_ref().filter(|_| is_stale))?;
+
+        let others = found.lost_writes.iter().map(|write| write.time_ns);
+        others.chain([*own.start()]).min()
     }
 
     /// Returns the scopes in which its writes were lost.

@@ -12,6 +12,7 @@ use records::result::verdict::Figures;
 use records::run::host_facts::BUILD;
 use records::run::injection::Injection;
 use records::run::observation::{Harm, Observation};
+use records::run::run_end::RunEnd;
 use records::run::{steps, upgrade};
 
 /// This fault stops a node for milliseconds at a time, which nobody would call a pause.
@@ -112,6 +113,14 @@ pub(super) fn narrow_to_failure(failure: &mut Failure, own: &[&CheckFailure], ru
         .filter(|_| failure.symptom.class != Class::Crash)
     {
         narrow(circumstances, &Scope::until(certain_ns), run);
+    }
+
+    // Any other failure may come from damage that an early fault has left, so only a write gives the faults a beginning.
+    let direct = own.iter().filter(|own| !own.follows);
+    if let Some(written_ns) = direct.map(|own| own.written_ns()).min().flatten() {
+        let scope = Scope::around_write(written_ns, failure.certain_ns, run);
+        let over = &fault_names(run, &Scope::WHOLE_RUN) - &fault_names(run, &scope);
+        circumstances.earlier_faults = &over & &circumstances.faults;
     }
 
     // A log can lose thousands of writes, but to few different power losses.
@@ -258,17 +267,16 @@ pub(super) fn has_failed_sync(lost: &Lost) -> bool {
         .any(|change| change.lost.is_after_failed_sync())
 }
 
-fn versions_of(run: Records<'_>) -> Option<Vec<String>> {
-    let (_, first) = run
-        .ending?
-        .environment
-        .iter()
-        .find(|(label, _)| label == BUILD)?;
-    let upgraded = upgrade::versions(run.injections).map(|versions| versions.to);
+/// Returns the version of the database with which a run has started.
+pub(crate) fn first_version(ending: &RunEnd) -> Option<String> {
+    let mut facts = ending.environment.iter();
+    versions::find(&facts.find(|(label, _)| label == BUILD)?.1)
+}
 
-    [first]
+fn versions_of(run: Records<'_>) -> Option<Vec<String>> {
+    let upgraded = upgrade::versions(run.injections).map(|both| versions::find(&both.to));
+    [first_version(run.ending?)]
         .into_iter()
-        .chain(&upgraded)
-        .map(|line| versions::find(line))
+        .chain(upgraded)
         .collect()
 }

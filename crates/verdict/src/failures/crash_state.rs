@@ -2,12 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use sandbox_types::disk::crash::{CrashCall, CrashCause};
 use sandbox_types::disk::io_error::IoError;
 use sandbox_types::disk::pattern;
 
 use crate::failures::circumstances::has_failed_sync;
 use crate::failures::evidence::Evidence;
-use crate::failures::{CheckFailure, Class, Failure, Interval, Symptom};
+use crate::failures::{CheckFailure, Class, Failure, Interval, Symptom, Undone};
 use records::result::account::CopyFlaw;
 use records::result::failure::Occasion;
 use records::run::copies::FlawKind;
@@ -73,6 +74,7 @@ pub(super) fn add_crashes(failure: &mut Failure, own: &[&CheckFailure]) {
     let of_run = Occasion {
         faults: circumstances.faults.clone(),
         damaged_files: circumstances.damaged_files.clone(),
+        undone: BTreeSet::new(),
     };
 
     let in_run = circumstances.failed_sync;
@@ -92,6 +94,7 @@ pub(super) fn add_crashes(failure: &mut Failure, own: &[&CheckFailure]) {
 
         // A copy owes no write that the run itself has lost, so only its own damage explains a loss.
         let mut occasion = of_run.clone();
+        occasion.undone = undone_by(state);
         if is_loss {
             occasion.damaged_files.clear();
         }
@@ -121,6 +124,27 @@ pub(super) fn add_crashes(failure: &mut Failure, own: &[&CheckFailure]) {
             .crash_state
             .get_or_insert_with(|| state.clone());
     }
+}
+
+/// Returns the kinds of the changes that the proved cause of a state blames.
+fn undone_by(state: &CrashState) -> BTreeSet<Undone> {
+    // A damaged file goes by its last name, and a call by the name that the file had at that call.
+    let has_kept_name = |call: &CrashCall| {
+        let mut damaged = state.lost.values().flat_map(|lost| &lost.damaged);
+        damaged.any(|path| pattern(path.as_ref()) == pattern(call.subject.as_ref()))
+    };
+    let kind = |call: &CrashCall| {
+        if call.call.changes_name() {
+            Undone::Name
+        } else if has_kept_name(call) {
+            Undone::Data
+        } else {
+            Undone::DataBeforeRename
+        }
+    };
+
+    let blamed = state.cause().map_or(&[][..], CrashCause::blamed_calls);
+    blamed.iter().map(kind).collect()
 }
 
 /// Returns true for a wrong output of `--dump`. All have one key, so only their files distinguish two bugs.

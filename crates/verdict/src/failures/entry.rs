@@ -8,10 +8,11 @@ use serde::{Deserialize, Deserializer, de};
 use crate::failures::anomalies::is_lost_write;
 use crate::failures::identity;
 use crate::failures::versions::Range;
-use crate::failures::{Circumstances, Class, Detection, Failure, Needs, Symptom, wording};
+use crate::failures::{Circumstances, Class, Detection, Failure, Needs, Symptom, Undone, wording};
 use console::pattern::Pattern;
 use console::secrets;
 use console::system_name;
+use records::result::failure::Occasion;
 use records::run::calls::Prefix;
 
 /// The usual checks of a lost write, of a crash and of a failed call.
@@ -39,6 +40,8 @@ pub struct Entry {
     nodes: Option<Range>,
     /// Faults of which one must have acted, whatever others did.
     needs: Option<BTreeSet<String>>,
+    /// True if such a fault may have been over before a lost or missed write began.
+    delayed: bool,
     /// Faults of which none may have acted.
     unless: BTreeSet<String>,
     /// Faults of which one must have had an effect, and no other.
@@ -49,6 +52,8 @@ pub struct Entry {
     files: Option<BTreeSet<String>>,
     /// True if that power loss must have discarded pages whose sync had failed.
     failed_sync: bool,
+    /// Kinds of changes. The cause of a crash state must blame one of them, if that cause is proved.
+    undone: BTreeSet<Undone>,
 
     // What a check said.
     check: Option<String>,
@@ -110,6 +115,7 @@ impl Entry {
         };
 
         let in_driver = identity::symptom_in_driver(failure);
+        let occasions = &failure.circumstances.occasions;
 
         [&failure.symptom]
             .into_iter()
@@ -120,10 +126,18 @@ impl Entry {
             && self.clues.is_subset(&failure.circumstances.clues)
             && self.matches_files(damaged)
             && (!self.failed_sync || failure.circumstances.failed_sync)
+            && (occasions.is_empty() || occasions.iter().any(|it| self.matches_undone(it)))
             && self.matches_check(failure.symptom.class, detection)
             && self.line.as_ref().is_none_or(has_line)
             && self.exit.as_ref().is_none_or(has_exit)
             && self.matches_source(detection)
+    }
+
+    /// The search for a cause can run out of time, which must not make a known failure new.
+    pub(super) fn matches_undone(&self, occasion: &Occasion) -> bool {
+        self.undone.is_empty()
+            || occasion.undone.is_empty()
+            || !self.undone.is_disjoint(&occasion.undone)
     }
 
     /// Which check meets a crash or a lost write first is chance, so their usual checks always count.
@@ -176,6 +190,12 @@ impl Entry {
     /// Returns true if it can match runs with this value of `--system`.
     pub fn is_for(&self, system: &str) -> bool {
         self.matches_name(&Circumstances::of_system(system))
+    }
+
+    /// Returns true if it can match such runs with these versions. No versions stand for any.
+    pub(crate) fn applies_to(&self, system: &str, versions: &[String]) -> bool {
+        let has_versions = |range: &Range| versions.iter().all(|version| range.contains(version));
+        self.is_for(system) && self.versions.as_ref().is_none_or(has_versions)
     }
 
     /// Returns the faults that it names, in any field.
@@ -245,9 +265,13 @@ impl Entry {
             run.effective.is_subset(faults) && run.effective.is_empty() == faults.is_empty()
         };
 
+        // A clue or a damaged file shows by itself that the cause was involved.
+        let has_files = self.files.as_ref().is_some_and(|files| !files.is_empty());
+        let may_be_over = self.delayed || has_files || !self.clues.is_empty();
+
         self.needs
             .as_ref()
-            .is_none_or(|needs| !needs.is_disjoint(acted))
+            .is_none_or(|needs| !needs.is_disjoint(acted) && (may_be_over || !run.were_over(needs)))
             && self.unless.is_disjoint(acted)
             && self.faults.as_ref().is_none_or(has_only)
     }
@@ -327,13 +351,19 @@ impl Entry {
         }
     }
 
+    /// Describes the entry by its reason, because its patterns are hard to read: `crash: the cache has no checksum`.
+    pub fn with_reason(&self) -> String {
+        format!("{}: {}", self.kind(), self.reason)
+    }
+
+    fn kind(&self) -> String {
+        let class = self.class.map(|class| class.to_string());
+        self.check.clone().or(class).unwrap_or_default()
+    }
+
     /// Describes the entry: `crash: the cache is torn`.
     pub fn name(&self) -> String {
-        let kind = self
-            .check
-            .clone()
-            .or(self.class.map(|class| class.to_string()))
-            .unwrap_or_default();
+        let kind = self.kind();
         let text = self.what.as_deref();
         let pattern = self.what_pattern.as_ref().or(self.line.as_ref());
 

@@ -91,7 +91,11 @@ impl Known {
     /// Returns a sentence if entries describe a failure, but do not cover all of its occurrences.
     pub(crate) fn why_not_covered(&self, failure: &Failure) -> Option<&'static str> {
         if !self.entries.iter().any(|entry| entry.matches(failure)) {
-            None
+            let mut timeless = failure.clone();
+            timeless.circumstances.earlier_faults.clear();
+            self.entries.iter().any(|entry| entry.matches(&timeless)).then_some(
+                "An entry names this failure, but the faults of its `needs` were over before the write began. If they cause the failure all the same, add `delayed = true` to the entry.",
+            )
         } else if !self.explains_each_write(failure) {
             Some(
                 "An entry names this loss, but for one of the writes, no power loss discarded bytes of its files that could belong to that write.",
@@ -109,19 +113,20 @@ impl Known {
     fn explains_each_write(&self, failure: &Failure) -> bool {
         let circumstances = &failure.circumstances;
         let mut since_writes = circumstances.damaged_since_writes.iter();
-        since_writes.all(|damaged| self.explains(failure, &circumstances.faults, damaged))
+        since_writes.all(|damaged| {
+            let mut entries = self.entries.iter();
+            entries.any(|entry| explains(entry, failure, &circumstances.faults, damaged))
+        })
     }
 
     /// The power loss of one crash state is no excuse for another state, nor for the run's own cluster.
     fn explains_each_occasion(&self, failure: &Failure) -> bool {
         let mut occasions = failure.circumstances.occasions.iter();
-        occasions.all(|occasion| self.explains(failure, &occasion.faults, &occasion.damaged_files))
-    }
-
-    fn explains(&self, failure: &Failure, faults: &BTreeSet<String>, damaged: &[String]) -> bool {
-        self.entries.iter().any(|entry| {
-            let mut detections = failure.direct_detections();
-            detections.any(|detection| entry.matches_after(failure, detection, faults, damaged))
+        occasions.all(|occasion| {
+            self.entries.iter().any(|entry| {
+                entry.matches_undone(occasion)
+                    && explains(entry, failure, &occasion.faults, &occasion.damaged_files)
+            })
         })
     }
 
@@ -166,6 +171,16 @@ impl Known {
             text,
         }
     }
+}
+
+fn explains(
+    entry: &Entry,
+    failure: &Failure,
+    faults: &BTreeSet<String>,
+    damaged: &[String],
+) -> bool {
+    let mut detections = failure.direct_detections();
+    detections.any(|detection| entry.matches_after(failure, detection, faults, damaged))
 }
 
 /// Returns the entries, or the line of the first mistake and its description.

@@ -49,6 +49,7 @@ use records::run::run_end::RunEnd;
 
 pub use check_failure::CheckFailure;
 use check_failure::Interval;
+pub(crate) use circumstances::first_version;
 pub(crate) use crash_state::fault_of;
 pub use crash_state::{interrupted_files, is_wrong_dump};
 pub(crate) use dating::date;
@@ -63,7 +64,7 @@ pub use offer::Offer;
 pub use offer::entry_for;
 pub use output::message_in_output;
 pub use records::result::failure::{
-    Circumstances, Class, Detection, Failure, Needs, Symptom, Witness,
+    Circumstances, Class, Detection, Failure, Needs, Symptom, Undone, Witness,
 };
 use records::result::failure::{anomalies, output, wording};
 pub use standing::Standing;

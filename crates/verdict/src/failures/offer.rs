@@ -5,7 +5,7 @@ use std::fmt;
 
 use checker::terminal;
 
-use crate::failures::{Class, Detection, Entry, Failure, KeyPattern, Needs};
+use crate::failures::{Circumstances, Class, Detection, Entry, Failure, KeyPattern, Needs};
 use records::plan::culprits;
 use records::run::cause::{DID_NOT_ANSWER, Unrecovered};
 use records::run::observation::Harm;
@@ -14,6 +14,8 @@ use records::run::observation::Harm;
 pub struct Offer<'a> {
     /// The failure.
     pub failure: &'a Failure,
+    /// The circumstances of each run that the entry must cover.
+    pub runs: Vec<&'a Circumstances>,
     /// The needs that experiments have shown.
     ///
     /// Many bugs share a symptom that quotes no cause, such as a lost write. If no fault is named here, such an entry demands
@@ -32,6 +34,7 @@ pub struct Offer<'a> {
 pub fn entry_for(failure: &Failure, needs: &Needs) -> String {
     let offer = Offer {
         failure,
+        runs: vec![&failure.circumstances],
         needs: needs.clone(),
         unless: BTreeSet::new(),
         varying: None,
@@ -67,6 +70,10 @@ impl fmt::Display for Offer<'_> {
             && needs.faults == BTreeSet::from([Harm::DiskError.to_string()])
             && !files.is_empty();
 
+        let is_delayed = files.is_empty()
+            && clues.is_none()
+            && self.runs.iter().any(|run| run.were_over(faults));
+
         let errors = words_of_errors(failure);
         let line = self.replaces.and_then(Entry::line).or(errors.as_deref());
         let is_broad = says_little && files.is_empty() && clues.is_none() && line.is_none();
@@ -100,9 +107,11 @@ impl fmt::Display for Offer<'_> {
             ("build", build),
             ("nodes", needs.nodes.map(|nodes| nodes.to_string())),
             ("needs", list(faults)),
+            ("delayed", is_delayed.then(|| "true".into())),
             ("unless", list(&self.unless)),
             ("files", list(&files)),
             ("failed_sync", needs_failed_sync.then(|| "true".into())),
+            ("undone", undone(&self.runs).filter(|_| errors.is_none())),
             ("clues", clues),
             ("line", line.or(words_of_silence(failure)).map(quoted)),
             (
@@ -127,6 +136,19 @@ impl fmt::Display for Offer<'_> {
         }
         Ok(())
     }
+}
+
+/// Returns the kinds of changes that the causes of `ordeal crash` blame. All its bugs can fail the check with the same words.
+fn undone(runs: &[&Circumstances]) -> Option<String> {
+    let of_program = runs.iter().filter(|run| {
+        let state = run.crash_state.as_ref();
+        state.is_some_and(|state| state.is_of_program())
+    });
+    let occasions = of_program.flat_map(|run| &run.occasions);
+    let kinds = occasions.flat_map(|occasion| &occasion.undone);
+
+    let name = |kind| Some(serde_json::to_value(kind).ok()?.as_str()?.to_owned());
+    list(&kinds.filter_map(name).collect())
 }
 
 /// Returns a `line` with the injected I/O errors, if each occurrence has followed one. A program handles each call in another place,

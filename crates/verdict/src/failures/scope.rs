@@ -20,13 +20,16 @@
 //! for each write that a violation explains, and with a margin of 1 s for the last lost one. `damaged_since_writes`
 //! lists these files where they differ from `damaged_files`. Several entries may share the writes of a run.
 //!
-//! Nor does a power loss explain a write that was acknowledged before any of the discarded bytes were appended to their file.
-//! Other damage, such as an undone overwrite or rename, can destroy older data.
+//! Nor does a power loss explain a write that was acknowledged before any of the discarded bytes were written, if it has left
+//! the older data of their file intact. Other damage, such as a torn overwrite or an undone rename, can destroy older data.
+//!
+//! For a lost write or a stale read, `earlier_faults` lists the faults that were over before the first such write began. They
+//! stay in `faults`, because a fault can also leave damage that shows later.
 //!
 //! Ordeal makes old data durable before the first fault. So no entry with `files` excuses the loss of an old key that
 //! nobody has changed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use sandbox_types::disk::Lost;
@@ -44,17 +47,19 @@ const STAMPED_WITHIN_NS: u64 = 250_000_000;
 const ASKED_WITHIN_NS: u64 = 1_000_000_000;
 /// The return of a node keeps the others busy for this long after its first answer.
 const REJOINS_WITHIN_NS: u64 = 2_000_000_000;
+/// A fault is over once the cluster has been whole again for this long.
+const SETTLES_WITHIN_NS: u64 = 500_000_000;
 
 /// Nodes and time in which the causes of a failure lie.
 pub(super) struct Scope {
     /// `None` stands for all.
     nodes: Option<BTreeSet<String>>,
-    /// Only the damage of files has a beginning.
+    /// Only the scope of a write has a beginning.
     from_ns: u64,
     until_ns: u64,
     /// A node that hangs may say why only later.
     clues_until_ns: u64,
-    /// Bytes that were appended to a file after this moment do not belong to the lost write.
+    /// Bytes that were written to a file after this moment do not belong to the lost write.
     acknowledged_ns: u64,
 }
 
@@ -89,6 +94,18 @@ impl Scope {
             acknowledged_ns: acknowledged_ns.unwrap_or(u64::MAX),
             from_ns: *time_ns.start(),
             ..Scope::until(time_ns.end().saturating_add(STAMPED_WITHIN_NS))
+        }
+    }
+
+    /// Returns the time from the last calm moment before a write to the failure that has lost or missed the write.
+    pub(super) fn around_write(
+        written_ns: u64,
+        certain_ns: Option<u64>,
+        run: Records<'_>,
+    ) -> Scope {
+        Scope {
+            from_ns: last_calm_ns(written_ns.saturating_sub(SETTLES_WITHIN_NS), run).unwrap_or(0),
+            ..Scope::until(certain_ns.unwrap_or(u64::MAX))
         }
     }
 
@@ -153,7 +170,7 @@ impl Scope {
 
     /// Returns true if a power loss at this time took only bytes from such files that came after the lost write.
     pub(super) fn precedes_damage(&self, files: &str, lost: &Lost, time_ns: u64) -> bool {
-        let age_ns = lost.appended_within_ns.get(files);
+        let age_ns = lost.written_within_ns.get(files);
         age_ns.is_some_and(|age_ns| time_ns.saturating_sub(*age_ns) > self.acknowledged_ns)
     }
 
@@ -166,7 +183,7 @@ impl Scope {
     pub(super) fn has_fault(&self, injection: &Injection, run: Records<'_>) -> bool {
         let has_begun = injection
             .injected_ns
-            .is_some_and(|[from_ns, _]| from_ns <= self.until_ns);
+            .is_some_and(|[from_ns, _]| self.has_time(from_ns));
         // The steps of a sequence are meant to act together, so each one counts for all nodes.
         let is_aimed = injection.part_of.is_some()
             || injection.targets.iter().any(|target| self.has_node(target));
@@ -196,7 +213,7 @@ impl Scope {
         let began_ns = injection
             .injected_ns
             .map_or(time_ns, |[from_ns, _]| from_ns);
-        if began_ns.max(time_ns.saturating_sub(STAMPED_WITHIN_NS)) > self.until_ns {
+        if !self.has_time(began_ns.max(time_ns.saturating_sub(STAMPED_WITHIN_NS))) {
             return Reach::None;
         }
 
@@ -257,6 +274,48 @@ pub(super) fn answers<'a>(
             } if node == name => Some((*time_ns, status.as_ref()?)),
             _ => None,
         })
+}
+
+/// Returns the last moment before `until_ns` at which no fault was in force, all nodes answered, and they had one leader.
+///
+/// The heal of a fault is not enough: a replaced leader that has come back may still accept writes, and then lose them.
+fn last_calm_ns(until_ns: u64, run: Records<'_>) -> Option<u64> {
+    let mut latest = BTreeMap::new();
+    let mut has_leaders = false;
+    let mut whole_ns = Vec::new();
+
+    for observation in run.observations {
+        if let Observation::Status {
+            time_ns,
+            node,
+            status,
+        } = observation
+            && *time_ns <= until_ns
+        {
+            let leads = status.as_ref().map(|status| status.role.leads());
+            has_leaders |= leads == Some(true);
+            latest.insert(node, (*time_ns, leads));
+
+            let leaders = latest.values().filter(|(_, leads)| *leads == Some(true));
+            if leaders.count() == usize::from(has_leaders)
+                && latest.values().all(|(_, leads)| leads.is_some())
+            {
+                let first_ns = latest.values().map(|(at_ns, _)| *at_ns).min()?;
+                whole_ns.push([first_ns, *time_ns]);
+            }
+        }
+    }
+
+    let is_calm = |[first_ns, last_ns]: &[u64; 2]| {
+        run.injections.iter().all(|fault| {
+            fault
+                .injected_ns
+                .is_none_or(|[from_ns, _]| from_ns > *last_ns)
+                || fault.healed_ns.is_some_and(|[_, to_ns]| to_ns < *first_ns)
+        })
+    };
+    let [first_ns, _] = whole_ns.into_iter().rfind(is_calm)?;
+    Some(first_ns)
 }
 
 /// Returns when a line was logged. `None` if the run did not record that.
@@ -321,7 +380,7 @@ fn silent_ns(node: &str, run: Records<'_>) -> Option<u64> {
 #[test]
 fn bytes_that_were_appended_after_an_acknowledgement_do_not_belong_to_its_write() {
     let lost = Lost {
-        appended_within_ns: [("log".into(), 10)].into(),
+        written_within_ns: [("log".into(), 10)].into(),
         ..Lost::default()
     };
     let precedes = |files, acknowledged_ns| {

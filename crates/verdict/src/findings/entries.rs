@@ -163,6 +163,7 @@ impl<'a> Summary<'a> {
 
         let offer = Offer {
             failure: &failure,
+            runs: runs().collect(),
             unless: self.faults_of_siblings(finding),
             needs,
             varying: finding.varying.as_ref(),

@@ -196,10 +196,22 @@ impl<'a> Summary<'a> {
         })
     }
 
-    /// Returns the known failures that no run had.
+    /// Returns the known failures of the tested systems and versions that no run had.
     pub fn unused_entries(&self) -> Vec<&'a Entry> {
-        self.known
-            .unused(self.night.records.iter().flat_map(|run| &run.failures))
+        let records = &self.night.records;
+        let failures = records.iter().flat_map(|run| &run.failures);
+        let tested = BTreeSet::from_iter(
+            records
+                .iter()
+                .map(|run| (&run.system, run.version.as_slice())),
+        );
+
+        let mut unused = self.known.unused(failures);
+        unused.retain(|entry| {
+            let mut tested = tested.iter();
+            tested.any(|(system, versions)| entry.applies_to(system, versions))
+        });
+        unused
     }
 
     /// Returns what the night did not test. A command counts only if no run called it, and so do backups, old data,

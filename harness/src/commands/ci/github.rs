@@ -98,7 +98,7 @@ fn annotations(job: &CiJob<'_>) -> Vec<String> {
         all.push((
             "notice",
             "a known failure did not occur".into(),
-            vec![entry.name()],
+            vec![entry.with_reason()],
         ));
     }
     for broad in &job.broad {
@@ -158,7 +158,7 @@ fn summary(job: &CiJob<'_>) -> String {
     for entry in &job.unused {
         parts.push(format!(
             "A known failure did not occur: {}\n\n",
-            markdown::cell(&entry.name())
+            markdown::cell(&entry.with_reason())
         ));
     }
     let wrong = not_valid(runs);

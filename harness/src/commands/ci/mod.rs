@@ -281,7 +281,7 @@ impl<'a> Ci<'a> {
             let place = format!("{}:{}", self.known_file(), entry.begins_at);
             complain(&format!(
                 "{place}: this known failure did not occur this time: {}",
-                entry.name()
+                entry.with_reason()
             ));
         }
     }
@@ -348,8 +348,16 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
             .filter(|run| run.has_failed());
         let gap =
             excused.and_then(|run| run.unmet.iter().find(|unmet| !unmet.follows_from_failure()));
-        let known =
-            gap.map(|gap| format!("a run with only known failures proves too little: {gap}"));
+        let known = gap.map(|gap| {
+            let words = format!("a run with only known failures proves too little: {gap}");
+            if !gap.is_forgivable() {
+                return words;
+            }
+            format!(
+                "{}. Give the run more --time before its failure, or accept such runs with --unknown-is ok.",
+                words.trim_end_matches('.')
+            )
+        });
 
         most.or(known)
             .or_else(|| summary.unproven().filter(|_| !is_single))

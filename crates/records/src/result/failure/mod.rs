@@ -63,6 +63,9 @@ pub struct Circumstances {
     pub settings: BTreeMap<String, String>,
     /// The faults that acted, and each harm that they did.
     pub faults: BTreeSet<String>,
+    /// For a lost or missed write, those of `faults` that were over before the write began.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub earlier_faults: BTreeSet<String>,
     /// The faults of the whole run that had a measured effect.
     pub effective: BTreeSet<String>,
     /// Names of the system file's clues that a node has logged.
@@ -97,9 +100,30 @@ pub struct Circumstances {
 pub struct Occasion {
     pub faults: BTreeSet<String>,
     pub damaged_files: Vec<String>,
+    /// The kinds of changes whose loss is the proved cause of a crash state's failure.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub undone: BTreeSet<Undone>,
+}
+
+/// A kind of change that a crash has undone. A program lacks another sync for each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Undone {
+    /// A change of a file that has kept its name.
+    Data,
+    /// A change of a file that was renamed afterwards.
+    DataBeforeRename,
+    /// A creation, a rename or a removal.
+    Name,
 }
 
 impl Circumstances {
+    /// Returns true if some of these faults acted, but all of them were over before the lost or missed write began.
+    pub fn were_over(&self, faults: &BTreeSet<String>) -> bool {
+        let acted = faults & &self.faults;
+        !acted.is_empty() && acted.is_subset(&self.earlier_faults)
+    }
+
     /// Returns the circumstances that follow from the value of `--system` alone.
     pub fn of_system(system: &str) -> Circumstances {
         if CrashCommand::of_system(system).is_some() {

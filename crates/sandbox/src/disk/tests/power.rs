@@ -223,24 +223,30 @@ fn on_posix_a_sync_of_a_folder_leaves_its_own_name_unsynced() {
 }
 
 #[test]
-fn only_a_continued_file_has_an_age_of_its_lost_bytes() {
+fn only_a_file_with_intact_older_data_has_an_age_of_its_lost_bytes() {
     let Some((folder, disk)) = mounted_as(DiskModel::Posix) else {
         return;
     };
     let data = folder.path().join("n1");
     let log = write(&data.join("log"), "old");
     let table = write(&data.join("table"), "old");
+    let index = write(&data.join("index"), "old");
     disk.settle();
 
     let began = std::time::Instant::now();
     log.write_all_at(b"new", 3).unwrap();
     table.write_all_at(b"new", 1).unwrap();
+    index.sync_all().unwrap();
+    index.write_all_at(b"new", 0).unwrap();
     write(&data.join("snapshot"), "old");
     let lost = disk.lose_power(Loss::All, 1).unwrap();
 
-    assert_eq!(lost.damaged.len(), 3);
-    assert_eq!(Vec::from_iter(lost.appended_within_ns.keys()), ["log"]);
-    assert!(u128::from(lost.appended_within_ns["log"]) <= began.elapsed().as_nanos());
+    assert_eq!(lost.damaged.len(), 4);
+    assert_eq!(
+        Vec::from_iter(lost.written_within_ns.keys()),
+        ["index", "log"]
+    );
+    assert!(u128::from(lost.written_within_ns["log"]) <= began.elapsed().as_nanos());
 }
 
 #[test]

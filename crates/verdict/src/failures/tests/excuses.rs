@@ -7,6 +7,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::checks;
 use console::exit::RunVerdict;
+use records::result::failure::Occasion;
 
 const SECOND: u64 = 1_000_000_000;
 
@@ -135,4 +136,39 @@ fn files_excuse_a_run_only_if_each_write_was_lost_across_their_damage() {
             "seed {seed}"
         );
     }
+}
+
+#[test]
+fn an_entry_excuses_only_the_kinds_of_undone_changes_that_it_names() {
+    use Undone::{Data, Name};
+    let entry = "[[known]]\nclass = 'lost-write'\nundone = ['data']\nreason = 'known'";
+    let known = Known::from_text(entry.into());
+    let mut failure = judged(&[(2, 4)], &[(3, "log")]).1.file.failures.remove(0);
+
+    for (causes, is_known) in [
+        (&[Some(Data)][..], true),
+        (&[None], true),
+        (&[Some(Name)], false),
+        (&[Some(Data), Some(Name)], false),
+    ] {
+        let occasions = causes.iter().map(|cause| Occasion {
+            undone: cause.iter().copied().collect(),
+            ..Occasion::default()
+        });
+        failure.circumstances.occasions = occasions.collect();
+        assert_eq!(known.entry(&failure).is_some(), is_known, "{causes:?}");
+    }
+}
+
+#[test]
+fn an_entry_applies_only_to_its_system_and_versions() {
+    let entry =
+        "[[known]]\nsystem = 'etcd'\nversions = '>=3.5'\nclass = 'lost-write'\nreason = 'known'";
+    let known = Known::from_text(entry.into());
+    let entry = &known.entries[0];
+
+    assert!(entry.applies_to("etcd", &["3.5.1".into()]));
+    assert!(entry.applies_to("etcd", &[]));
+    assert!(!entry.applies_to("etcd", &["3.4.23".into()]));
+    assert!(!entry.applies_to("nats", &[]));
 }

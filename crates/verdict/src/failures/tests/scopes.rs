@@ -1,6 +1,7 @@
 //! Tests of which faults, clues and files count among the circumstances of a crash or a hang.
 
 use super::*;
+use crate::failures::evidence::Evidence;
 use crate::failures::last_answers::LastAnswers;
 use records::run::cause::Cause;
 use records::run::run_end::Clue;
@@ -178,6 +179,49 @@ fn a_step_of_a_sequence_counts_only_if_it_came_before() {
     }
 
     assert_eq!(recorded.circumstances(), ["partition sequence"; 2]);
+}
+
+#[test]
+fn a_fault_that_was_over_before_a_write_does_not_explain_its_loss() {
+    let entry = |fields: &str| {
+        let entry = "[[known]]\nclass = 'lost-write'\nneeds = ['kill']\nreason = 'known'";
+        Known::from_text(format!("{entry}\n{fields}"))
+    };
+
+    // n1 is silent from second 30 on, so the cluster is not whole again after the last of these kills.
+    for (killed, written, is_over) in [
+        (10, 20, true),
+        (10, 11, false),
+        (22, 20, false),
+        (35, 40, false),
+    ] {
+        let recorded = Recorded::new("n3").with("kill", &["n2"], killed);
+        let run = Records {
+            directory: Path::new("none"),
+            plan: &PLAN,
+            ending: None,
+            injections: &recorded.injections,
+            observations: &recorded.observations,
+        };
+        let mut found = anomalies("kept", &[(LOST_WRITE, 1)]);
+        let Evidence::History(loss) = &mut found[0].evidence else {
+            panic!("{found:?}");
+        };
+        loss.loss_ns = Some(written * SECOND..=50 * SECOND);
+        found[0].time = Interval::at(Some(50 * SECOND));
+
+        let failure = events_so_far(found, run).remove(0);
+        assert_eq!(
+            entry("").entry(&failure).is_none(),
+            is_over,
+            "{killed} {written}"
+        );
+        assert_eq!(entry("").why_not_covered(&failure).is_some(), is_over);
+        assert!(entry("delayed = true").entry(&failure).is_some());
+
+        let offered = entry_for(&failure, &Needs::default());
+        assert_eq!(offered.contains("delayed = true"), is_over, "{offered}");
+    }
 }
 
 #[test]

@@ -453,6 +453,7 @@ fn a_driver_and_a_last_check_with_one_error_are_one_finding() {
 #[test]
 fn the_entry_of_a_failed_crash_state_needs_only_its_crash() {
     let occasion = |faults: &[&str]| Occasion {
+        undone: [].into(),
         faults: faults.iter().map(ToString::to_string).collect(),
         damaged_files: Vec::new(),
     };
