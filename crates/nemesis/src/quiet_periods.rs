@@ -3,6 +3,8 @@
 //! Such a promise excuses the time of the faults around a failover, and a margin on both sides. Faults at the usual pace
 //! would merge those windows into one, and the run would test nothing. So a run is divided into rounds, and the faults with
 //! their margins may take only a share of each round. A fault that overruns its round shortens the next round's faults.
+//!
+//! A failover can outlast its fault: a deposed master of Redis follows its successor only after 10 s. That time is disturbed too.
 
 use std::time::{Duration, Instant};
 
@@ -11,19 +13,20 @@ use tokio::sync::watch;
 use crate::faults::Settings;
 use crate::{Nemesis, sleep};
 use records::plan::Plan;
+use records::run::role::NodeRole;
 use stdx::sync::lock;
 
-/// Share of the time that faults and their margins may take. A failover can outlast its fault, so this is less than half.
+/// Share of the time that faults, failovers and their margins may take.
 const DISTURBED_SHARE: f64 = 0.4;
 /// Time that the faults of one round get, with their two margins, counted in margins.
 const ROUND_IN_MARGINS: f64 = 5.0;
 /// Share of quiet time up to which clients go on after the last fault. The verdict demands less.
 const QUIET_SHARE: f64 = 1.0 / 3.0;
-/// Longest time for which clients go on after the margin of the last fault.
+/// Longest time that a failover adds to the last fault, and by which clients then go on after the margin or the planned time.
 const LONGEST_TAIL: Duration = Duration::from_secs(30);
 /// Number of tries in which a fault that still needs its effect waits for no quiet period.
 const FREE_TRIES: usize = 2;
-/// Time between two looks at the account during a quiet period.
+/// Time between two looks at the account or at the leaders.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// The wait of a fault for the end of a quiet period.
@@ -38,6 +41,24 @@ impl Nemesis {
     pub fn needs_quiet_tail(&self) -> bool {
         let periods = self.quiet_periods.as_ref();
         periods.is_some_and(|periods| lock(periods).needs_tail(Instant::now()))
+    }
+
+    /// Adds the time in which a cluster lacks a sole leader, or has a deposed leader, to the account. Never ends by itself.
+    pub(super) async fn watch_failovers(&self) {
+        let (members, began) = (self.cluster.members(), Instant::now());
+        let has_one_leader = || members.primaries().len() == 1;
+
+        // Without leaders, or with those of several shards, only the faults count.
+        let Some(periods) = self.quiet_periods.as_ref().filter(|_| has_one_leader()) else {
+            return std::future::pending().await;
+        };
+        loop {
+            let mut statuses = members.statuses_among(&members.led(), began).into_iter();
+            if !has_one_leader() || statuses.any(|(_, status)| status.role == NodeRole::Candidate) {
+                lock(periods).note_failover(Instant::now());
+            }
+            tokio::time::sleep(LOOK).await;
+        }
     }
 
     /// Waits until a drawn fault may begin. A schedule keeps its times.
@@ -93,13 +114,17 @@ impl Nemesis {
 /// The account of a run's disturbed time. Its times count from the beginning of the faults.
 pub(super) struct QuietPeriods {
     began: Instant,
+    /// Planned time of the faults.
+    time: Duration,
     margin: Duration,
     round: Duration,
-    /// Total time of the faults so far, with their margins.
+    /// Total time of the faults and failovers so far, with their margins.
     disturbed: Duration,
     /// End of the last margin.
     disturbed_until: Duration,
     has_active_fault: bool,
+    /// Last beginning or end of a fault.
+    last_fault: Duration,
 }
 
 impl QuietPeriods {
@@ -122,20 +147,34 @@ impl QuietPeriods {
 
         QuietPeriods {
             began,
+            time,
             margin,
             round: time / (rounds as u32).max(1),
             disturbed: Duration::ZERO,
             disturbed_until: Duration::ZERO,
             has_active_fault: false,
+            last_fault: Duration::ZERO,
         }
     }
 
     /// Notes that a fault has begun or ended, and whether any fault is active from now on.
     pub(super) fn note(&mut self, now: Instant, has_active_fault: bool) {
+        self.last_fault = now - self.began;
+        self.disturb(self.last_fault);
+        self.has_active_fault = has_active_fault;
+    }
+
+    /// Notes that a failover is not over yet. A failover that never ends must not stop the faults or prolong the run for ever.
+    fn note_failover(&mut self, now: Instant) {
         let now = now - self.began;
+        if now < self.last_fault + LONGEST_TAIL {
+            self.disturb(now);
+        }
+    }
+
+    fn disturb(&mut self, now: Duration) {
         self.disturbed = self.disturbed_after(now, Duration::ZERO);
         self.disturbed_until = now + self.margin;
-        self.has_active_fault = has_active_fault;
     }
 
     /// Returns true if a fault of this length may begin now.
@@ -147,12 +186,14 @@ impl QuietPeriods {
         self.disturbed_after(now, lasts).as_secs_f64() <= allowed_s
     }
 
-    /// Returns true if the clients should go on after the last fault, as after a schedule or a short episode.
+    /// Returns true if the clients should go on after the last fault, as after a schedule, a short episode or a long failover.
     pub(super) fn needs_tail(&self, now: Instant) -> bool {
         let now = now - self.began;
         let quiet = now.max(self.disturbed_until).saturating_sub(self.disturbed);
+        let planned = now.min(self.time).mul_f64(1.0 - DISTURBED_SHARE);
 
-        quiet < now.mul_f64(QUIET_SHARE) && now < self.disturbed_until + LONGEST_TAIL
+        quiet < planned.max(now.mul_f64(QUIET_SHARE))
+            && now < self.disturbed_until.max(self.time) + LONGEST_TAIL
     }
 
     /// Returns the disturbed time that the run would have after a further fault from `now` on.
@@ -206,7 +247,7 @@ mod tests {
             assert_eq!(periods.disturbed.as_secs(), disturbed_s, "seed {seed}");
             let share = disturbed_s as f64 / time_s as f64;
             assert!((0.25..=0.41).contains(&share), "seed {seed}: {share}");
-            assert!(!periods.needs_tail(at(time_s)), "seed {seed}");
+            assert!(!periods.needs_tail(at(time_s + 1)), "seed {seed}");
         }
     }
 
@@ -220,5 +261,23 @@ mod tests {
 
         assert!(periods.needs_tail(at(10)) && periods.needs_tail(at(17)));
         assert!(!periods.needs_tail(at(19)));
+    }
+
+    #[test]
+    fn clients_make_up_for_a_failover_that_outlasts_its_fault() {
+        for (follows_s, ends_s) in [(13, 60), (24, 70), (1000, 88)] {
+            let began = Instant::now();
+            let at = |second| began + Duration::from_secs(second);
+            let mut periods =
+                QuietPeriods::new(began, Duration::from_secs(60), Duration::from_secs(10));
+            periods.note(at(1), true);
+            periods.note(at(13), false);
+            for second in 13..=follows_s {
+                periods.note_failover(at(second));
+            }
+
+            assert!(!periods.needs_tail(at(ends_s + 1)), "{follows_s}");
+            assert_eq!(periods.needs_tail(at(ends_s - 1)), follows_s > 13);
+        }
     }
 }

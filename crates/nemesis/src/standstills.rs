@@ -38,6 +38,7 @@ impl Nemesis {
         tokio::join!(
             self.watch_cores(),
             self.watch_voters(),
+            self.watch_failovers(),
             watch.judge(),
             watch.probe()
         );
