@@ -61,6 +61,18 @@ impl Failure {
     }
 }
 
+/// What the client of a stale read has to do with the write that it misses.
+#[derive(Clone, Copy)]
+pub(super) enum Reader {
+    IsNew,
+    HasWritten,
+    HasRead,
+}
+
+impl Reader {
+    pub(super) const ALL: [Reader; 3] = [Reader::IsNew, Reader::HasWritten, Reader::HasRead];
+}
+
 /// A failure, and its place in a run.
 pub(super) struct Planting<'a> {
     pub(super) failure: Failure,
@@ -68,6 +80,7 @@ pub(super) struct Planting<'a> {
     pub(super) after: &'a Operation,
     /// True if a read finds an older value in place of the planted write, and false if it finds no value.
     pub(super) has_old_value: bool,
+    pub(super) reader: Reader,
 }
 
 impl Planting<'_> {
@@ -77,6 +90,7 @@ impl Planting<'_> {
         let mut clients = Clients {
             records,
             node: self.after.node(),
+            process: None,
             now_ns: moment_ns,
         };
 
@@ -90,10 +104,20 @@ impl Planting<'_> {
             }
             Failure::StaleRead => {
                 let values = old_value.into_iter().chain([NEW_VALUE]);
+                let read = json!({"f": "read", "key": KEY, "value": null});
+
+                clients.begin_session();
                 clients.write(values.clone());
                 clients.records.keep_in_journal(values);
 
-                let read = json!({"f": "read", "key": KEY, "value": null});
+                match self.reader {
+                    Reader::IsNew => clients.begin_session(),
+                    Reader::HasWritten => {}
+                    Reader::HasRead => {
+                        clients.begin_session();
+                        clients.succeed(read.clone(), &json!(NEW_VALUE));
+                    }
+                }
                 clients.succeed(read, &json!(old_value));
                 clients.read_at_the_end(raw, &json!(NEW_VALUE));
             }
@@ -107,13 +131,21 @@ impl Planting<'_> {
 struct Clients<'a> {
     records: &'a mut Rewritten,
     node: &'a str,
+    /// `None` if each operation has a new client.
+    process: Option<u64>,
     now_ns: u64,
 }
 
 impl<'a> Clients<'a> {
+    /// Gives the next operations to one new client.
+    fn begin_session(&mut self) {
+        self.process = Some(self.records.new_process());
+    }
+
     fn succeed(&mut self, mut request: Value, answer: &Value) {
         let times_ns = [self.now_ns + 1, self.now_ns + OPERATION_NS];
         request["node"] = json!(self.node);
+        request["process"] = json!(self.process);
 
         let completion = json!({"type": "ok", "value": answer});
         self.records.add(times_ns, request, &completion);
@@ -129,6 +161,7 @@ impl<'a> Clients<'a> {
 
     fn read_at_the_end(&mut self, raw: &'a Raw, answer: &Value) {
         self.now_ns = self.records.end_ns();
+        self.process = None;
 
         for node in nodes_of_final_reads(raw) {
             self.node = node;

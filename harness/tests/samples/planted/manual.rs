@@ -1,11 +1,11 @@
-//! A naive reading of what the manual says about promises: "Promises" in `system-file.md`, and `liveness.md`.
+//! A naive reading of what the manual says about promises: "Promises" and "Sessions" in `system-file.md`, and `liveness.md`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use serde_json::{Value, json};
 
-use super::failures::{Failure, Planting};
+use super::failures::{Failure, Planting, Reader};
 use crate::samples::raw::{MILLISECOND_NS, Raw, SECOND_NS, list, number, text};
 
 /// The nodes report about ten times a second, so the edges of a window are no more exact than this.
@@ -48,12 +48,24 @@ pub(super) fn allows(
     let moment_ns = planting.after.end_ns;
     let any_write_wins = promises["conflicts"] == "any-winner";
 
+    let is_sequential = promises["reads"] == "sequential";
+    let sessions = list(&promises["sessions"]);
+    let binds_reader = match planting.reader {
+        Reader::IsNew => false,
+        Reader::HasWritten => is_sequential || sessions.contains(&json!("read-your-writes")),
+        Reader::HasRead => is_sequential || sessions.contains(&json!("monotonic-reads")),
+    };
+
     let field = match planting.failure {
         // "An acknowledged write may lose to any other write of its key."
         Failure::LostWrite if any_write_wins && planting.has_old_value => return Some("conflicts"),
         Failure::LostWrite => "lost_writes",
         Failure::StaleRead if is_queue(raw) => "duplicates",
         Failure::StaleRead if any_write_wins => return Some("conflicts"),
+        // "Reads may be stale, and the check `sessions` demands what the file promises."
+        Failure::StaleRead if binds_reader => return None,
+        Failure::StaleRead if is_sequential => return Some("reads"),
+        Failure::StaleRead if !sessions.is_empty() => return Some("sessions"),
         Failure::StaleRead => "stale_reads",
         Failure::Outage => return allows_outage(raw, moment_ns),
         // "After all faults are healed, the cluster must recover without help."

@@ -20,7 +20,7 @@ use verdict::failures::Known;
 use super::raw::{Operation, Raw, list, text};
 use super::{Sample, files_in, source};
 use crate::runner::{self, FLAGS};
-use failures::{Failure, Planting};
+use failures::{Failure, Planting, Reader};
 use rewritten::Rewritten;
 
 /// Number of moments at which each kind of failure is planted into each run.
@@ -184,6 +184,7 @@ fn plant(sample: &Sample) -> Tried<'_> {
                 failure,
                 after: served[rng.random_range(positions)],
                 has_old_value: rng.random_bool(0.5),
+                reader: Reader::ALL[part % Reader::ALL.len()],
             };
 
             let mut records = original.clone();

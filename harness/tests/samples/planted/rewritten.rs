@@ -71,9 +71,11 @@ impl Rewritten {
         self.last_process
     }
 
-    /// Adds an operation of a new client. `completion` has the fields that differ from those of the invocation.
+    /// Adds an operation, of a new client unless it names one. `completion` has the fields that differ from those of the invocation.
     pub(super) fn add(&mut self, times_ns: [u64; 2], mut event: Value, completion: &Value) {
-        event["process"] = json!(self.new_process());
+        if event["process"].is_null() {
+            event["process"] = json!(self.new_process());
+        }
         event["type"] = json!("invoke");
         self.history.push(Line::new(times_ns[0], event.clone()));
 
