@@ -12,7 +12,7 @@ use crate::failures::{Circumstances, Class, Detection, Failure, Needs, Symptom, 
 use console::pattern::Pattern;
 use console::secrets;
 use console::system_name;
-use records::result::failure::Occasion;
+use records::result::failure::{ClusterEvent, Occasion};
 use records::run::calls::Prefix;
 
 /// The usual checks of a lost write, of a crash and of a failed call.
@@ -42,6 +42,8 @@ pub struct Entry {
     needs: Option<BTreeSet<String>>,
     /// True if such a fault may have been over before a lost or missed write began.
     delayed: bool,
+    /// What the faults must have done to the cluster.
+    after: Option<ClusterEvent>,
     /// Faults of which none may have acted.
     unless: BTreeSet<String>,
     /// Faults of which one must have had an effect, and no other.
@@ -265,13 +267,17 @@ impl Entry {
             run.effective.is_subset(faults) && run.effective.is_empty() == faults.is_empty()
         };
 
-        // A clue or a damaged file shows by itself that the cause was involved.
+        // A clue, a damaged file or an event of the cluster shows by itself that the cause was involved.
         let has_files = self.files.as_ref().is_some_and(|files| !files.is_empty());
-        let may_be_over = self.delayed || has_files || !self.clues.is_empty();
+        let may_be_over =
+            self.delayed || has_files || !self.clues.is_empty() || self.after.is_some();
 
         self.needs
             .as_ref()
             .is_none_or(|needs| !needs.is_disjoint(acted) && (may_be_over || !run.were_over(needs)))
+            && self
+                .after
+                .is_none_or(|event| run.cluster_events.contains(&event))
             && self.unless.is_disjoint(acted)
             && self.faults.as_ref().is_none_or(has_only)
     }

@@ -11,6 +11,7 @@
 mod backup;
 mod check_failure;
 mod circumstances;
+mod cluster_events;
 mod crash_state;
 mod dating;
 mod entry;
@@ -158,6 +159,7 @@ pub(crate) fn to_stored(
             .and_then(|rank| event.detections.iter().find(|own| own.rank == Some(rank)));
         event.certain_ns = best.and_then(|best| best.certain_ns);
         circumstances::narrow_to_failure(&mut event, &own, run);
+        event.circumstances.cluster_events = cluster_events::before(&own, run);
         crash_state::add_crashes(&mut event, &own);
         stored::keep_circumstances(&mut event, &own);
         events.push(with_names(event, &names));

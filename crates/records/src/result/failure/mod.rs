@@ -66,6 +66,9 @@ pub struct Circumstances {
     /// For a lost or missed write, those of `faults` that were over before the write began.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub earlier_faults: BTreeSet<String>,
+    /// What the faults have done to the cluster before the failure.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub cluster_events: BTreeSet<ClusterEvent>,
     /// The faults of the whole run that had a measured effect.
     pub effective: BTreeSet<String>,
     /// Names of the system file's clues that a node has logged.
@@ -92,6 +95,18 @@ pub struct Circumstances {
     /// If copies have shown the failure: the share of each, and of the run's own cluster, in `faults` and `damaged_files`.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub occasions: BTreeSet<Occasion>,
+}
+
+/// A consequence of faults that some bugs need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ClusterEvent {
+    /// Between a write and its loss, there was no healthy core, or the node of a stale read was outside the core.
+    LostQuorum,
+    /// A node has led after its restart.
+    RestartedLeader,
+    /// A node of the failure, or the last leader, had lost the leadership to another node.
+    ReplacedLeader,
 }
 
 /// The faults and the damage after which one cluster has shown a failure.

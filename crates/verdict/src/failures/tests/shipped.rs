@@ -2,6 +2,7 @@
 
 use super::*;
 use console::pattern::Pattern;
+use records::result::failure::ClusterEvent::{self, LostQuorum, ReplacedLeader, RestartedLeader};
 
 const SEGFAULT: &str = "killed by signal 11 (SIGSEGV)";
 
@@ -19,6 +20,7 @@ struct Bug {
     file: Option<&'static str>,
     /// True if the damage is that of a failed sync.
     failed_sync: bool,
+    event: Option<ClusterEvent>,
 }
 
 #[derive(Clone, Copy)]
@@ -50,6 +52,7 @@ const fn bug(
         clue: None,
         file: None,
         failed_sync: false,
+        event: None,
     }
 }
 
@@ -66,6 +69,11 @@ impl Bug {
 
     const fn by_failed_sync(mut self) -> Bug {
         self.failed_sync = true;
+        self
+    }
+
+    const fn with(mut self, event: ClusterEvent) -> Bug {
+        self.event = Some(event);
         self
     }
 
@@ -101,6 +109,7 @@ impl Bug {
             versions: vec![self.versions[0].into()],
             nodes: Some(self.nodes),
             failed_sync: self.failed_sync,
+            cluster_events: self.event.into_iter().collect(),
             faults: [self.fault.into()].into(),
             clues: self
                 .clue
@@ -144,6 +153,10 @@ impl Bug {
         bugs.retain(|miss| miss.fault != self.fault || miss.versions != self.versions);
         bugs.extend(self.clue.map(|_| self.after("all is well")));
         bugs.extend(self.file.map(|_| self.damaging("other/file")));
+        bugs.extend(self.event.map(|_| Bug {
+            event: None,
+            ..self
+        }));
         bugs.extend(self.failed_sync.then_some(Bug {
             failed_sync: false,
             ..self
@@ -277,9 +290,11 @@ const BUGS: &[Bug] = &[
         "", "ERROR garage::server: S3 API server exited with error: IO error: Too many open files (os error 24)",
         ["Too many open files", "Address in use"])),
     bug("minio", ["2025.1.20", "2026.1.1"], "partition", Shows::Explained(Class::LostWrite, LOST_WRITE, VANISHED)),
-    bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(Class::Anomaly, "stale read", "Process 2 read no value from k2")),
+    bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(Class::Anomaly, "stale read", "Process 2 read no value from k2"))
+        .with(LostQuorum),
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(
-        Class::Anomaly, "stale read", "Process 2's compare-and-set from 4 to 58 failed and said that it found no value")),
+        Class::Anomaly, "stale read", "Process 2's compare-and-set from 4 to 58 failed and said that it found no value"))
+        .with(LostQuorum),
 
     bug("mongodb-sharded", ["8.3.7", "9.0.0"], "clock-skew",
         Shows::Symptom(Class::NoRecovery, "recovery", "no node could read 2 keys any more"))
@@ -299,10 +314,11 @@ const BUGS: &[Bug] = &[
         ["buf0dblwr", "btr0btr"]))
         .damaging("db/#ib_16384_0.dblwr"),
 
-    bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")),
-    bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Explained(Class::LostWrite, LOST_WRITE, "The key is absent.")),
-    bug("nats", ["2.9.10", "2.10.0"], "partition", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")),
-    bug("nats:safe-stream", ["2.10.27", "2.11.0"], "partition", Shows::Symptom(Class::LostWrite, "native-queue", "lost message")),
+    bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")).with(RestartedLeader),
+    bug("nats", ["2.9.10", "2.10.0"], "kill", Shows::Explained(Class::LostWrite, LOST_WRITE, "The key is absent.")).with(RestartedLeader),
+    bug("nats", ["2.9.10", "2.10.0"], "partition", Shows::Symptom(Class::NoRecovery, "recovery", "a node stays behind")).with(ReplacedLeader),
+    bug("nats:safe-stream", ["2.10.27", "2.11.0"], "partition", Shows::Symptom(Class::LostWrite, "native-queue", "lost message"))
+        .with(LostQuorum),
     bug("nats:safe-stream", NATS, "clock-skew", Shows::Symptom(Class::NoRecovery, "recovery", "messages are held back")),
     bug("nats:safe-stream", NATS, "disk-error", Shows::Symptom(
         Class::Assertion, "assertions", "Raft encountered write error: sync N.blk: input/output error")),
