@@ -87,6 +87,23 @@ fn live_a_short_write_and_a_failed_read_of_the_recovery_must_be_handled() {
 
 #[test]
 #[ignore = "a live run"]
+fn live_a_failed_read_of_the_program_must_be_handled() {
+    let suite = Suite::new("", &[]);
+    let load = "old=$(cat log); echo $old new >next && sync next && mv next log && sync .";
+    let verify = "grep -q old log || { echo the old record is lost; exit 1; }";
+    for (name, text) in [
+        ("create", "echo old >log"),
+        ("load", load),
+        ("verify", verify),
+    ] {
+        suite.write(name, &format!("#!/bin/sh\n{text}\n"), 0o755);
+    }
+    let said = ["read number 1 failed with EIO, and the program exited with 0"];
+    suite.harness(&with_errors(), 1, &said);
+}
+
+#[test]
+#[ignore = "a live run"]
 fn live_the_entry_for_one_failed_call_excuses_no_other() {
     let suite = store("repeats a failed sync");
     suite.write("known.toml", "format = 1\n", 0o644);

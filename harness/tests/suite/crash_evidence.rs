@@ -122,6 +122,29 @@ fn live_a_line_counts_when_it_is_printed_or_its_time_is_not_trusted() {
         r#"n=$(( $(cat log) + 0 - $(wc -l <"$ORDEAL_OUTPUT") )); [ $n = 0 -o $n = 1 ]"#;
     scripts(&late, at_most_one_more).harness(CHECK, 2, &["that the program printed later"]);
     scripts(&late, "cat log").harness(DUMP, 2, &[r#"printed "2" without"#]);
+    let in_pairs = format!(r"{save}; save 1; save 2; printf 'a\nb\n'; save 3; echo c");
+    scripts(&in_pairs, "cat log").harness(DUMP, 2, &["ahead of its lines"]);
+
+    let only_saved = VERIFY.replace("read -r n; do", "read -r word n; do [ $word != saved ] ||");
+    let on_error = "echo 1 >>log; echo saved 1 >&2; echo 2 >>log; sync log; echo saved 2";
+    scripts(on_error, &only_saved).harness(CHECK, 2, &["only to standard error"]);
+    let on_error = format!("{save}; echo apple >&2; save apple; echo done");
+    scripts(&on_error, "cat log").harness(DUMP, 2, &["only to standard error"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_script_may_acknowledge_a_command_but_not_relay_its_lines() {
+    let early = "for n in 1 2 3; do echo $n >>log; echo $n; sync log; done";
+    for relay in [
+        format!("for n in $({early}); do echo $n; done"),
+        format!("({early}) >lines; while read -r n; do echo $n; sync .; done <lines"),
+    ] {
+        scripts(&relay, VERIFY).harness(CHECK, 2, &["through a pipe or a file"]);
+    }
+
+    let own = "for n in 1 2 3; do id=$(echo $n >>log; sync log); echo note >&2; echo $n; done";
+    scripts(own, VERIFY).harness(CHECK, 0, &[]);
 }
 
 #[test]
@@ -193,7 +216,7 @@ fn live_a_dump_must_be_that_of_the_last_acknowledgement_or_of_the_next() {
     suite.harness("--replay results/latest", 1, &["printed wrong data"]);
 
     let buffered = format!("{} >lines; cat lines", replace("sync .;"));
-    scripts(&buffered, "cat log").harness(DUMP, 2, &["waited in a buffer"]);
+    scripts(&buffered, "cat log").harness(DUMP, 2, &["through a pipe or a file"]);
     scripts(SAFE, "cat log; date +%N").harness(DUMP, 2, &["on a copy of those files"]);
 }
 
@@ -254,6 +277,15 @@ fn live_a_dump_cannot_make_its_own_losses_legal() {
         2,
         &["no line on standard output matches"],
     );
+
+    let said = [r#"acknowledged "1", "2" before the data"#];
+    saves_at_exit.harness(&marking("^[12]$"), 2, &said);
+    saves_at_exit.harness(&marking("("), 64, &["(unclosed group)"]);
+
+    let never_saves = scripts(&format!("{save}; echo 2; echo 3"), "cat log");
+    never_saves.harness(DUMP, 2, &[r#"printed "3" without"#]);
+    let one_behind = format!("{save}; echo 3; {}", save.replace('2', "3"));
+    scripts(&one_behind, "cat log").harness(DUMP, 2, &["changed after the last acknowledgement"]);
 
     let empties_log = "grep -ax '[0-9]' log; : >log; sync log";
     scripts(SAFE, empties_log).harness(DUMP, 2, &["a second dump does not repeat"]);

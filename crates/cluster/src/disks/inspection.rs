@@ -62,7 +62,8 @@ impl<'a> DiskControl<'a> {
         for node in self.0.nodes().into_iter().filter(|_| self.are_mounted()) {
             let stacks = self.0.processes().stacks(node);
             let obstacle = self.inspector().no_stacks.clone();
-            let take = move |thread| callers::take(&stacks, thread, &obstacle);
+            let take =
+                move |thread, _, _: &std::path::Path| callers::take(&stacks, thread, &obstacle);
             self.of(node).trace(patterns.to_vec(), take);
         }
     }

@@ -27,6 +27,10 @@ pub struct Acknowledgements {
     /// The position of each, with the part of the output that it has added.
     moments: Vec<(Position, Range<usize>)>,
     output: Vec<u8>,
+    /// Number of the marked lines after the first call on the program's files.
+    lines: usize,
+    /// Number of those that have followed another line without such a call in between.
+    following_lines: usize,
 }
 
 impl Acknowledgements {
@@ -38,6 +42,11 @@ impl Acknowledgements {
     /// Returns the number of the program's end.
     pub fn end(&self) -> usize {
         self.moments.len() - 1
+    }
+
+    /// Returns true if at least half of the lines have followed another line, without a call on the program's files in between.
+    pub fn come_in_bursts(&self) -> bool {
+        2 * self.following_lines >= self.lines.max(1)
     }
 
     /// Returns the files that the program had at one of them.
@@ -97,14 +106,20 @@ impl Timeline {
         let start = self.events().find(|(_, event)| self.is_output(event));
         let mut moments = vec![(start.map_or(0, |(position, _)| position + 1), 0..0)];
         let mut output = Vec::new();
+        let (mut lines, mut following_lines) = (0, 0);
+        let mut has_line_since_call = None;
 
-        for (position, _) in self.events().filter(|(_, event)| self.is_output(event)) {
+        for (position, event) in self.events() {
+            if matches!(event.body, Body::Disk { disk, .. } if disk < self.store().nodes) {
+                has_line_since_call = Some(false);
+                continue;
+            }
             let Some(Change::Written {
                 file,
                 bytes,
                 source: Some(source),
                 ..
-            }) = self.change_at(position)
+            }) = self.change_at(position).filter(|_| self.is_output(event))
             else {
                 continue;
             };
@@ -115,13 +130,27 @@ impl Timeline {
             self.store().read(*file, *source, bytes.start, text)?;
 
             let text = text.strip_suffix(b"\n").unwrap_or(text);
-            if text.split(|byte| *byte == b'\n').any(&is_marked) {
-                moments.push((position + 1, added));
+            let printed = text.split(|byte| *byte == b'\n');
+            let marked = printed.filter(|line| is_marked(line)).count();
+            if marked == 0 {
+                continue;
+            }
+            moments.push((position + 1, added));
+
+            if let Some(has_line) = &mut has_line_since_call {
+                lines += marked;
+                following_lines += marked - usize::from(!*has_line);
+                *has_line = true;
             }
         }
 
         moments.push((self.positions().end, output.len()..output.len()));
-        Ok(Acknowledgements { moments, output })
+        Ok(Acknowledgements {
+            moments,
+            output,
+            lines,
+            following_lines,
+        })
     }
 
     /// Returns the files before all its events.

@@ -147,7 +147,7 @@ fn each_state_has_exactly_the_whole_lines_that_were_printed() {
 }
 
 /// Each `None` is a write to the log.
-fn printing_of(calls: &[Option<&str>]) -> Printing {
+fn program_with(calls: &[Option<&str>]) -> Program {
     let mut program = Program::start();
     for call in calls {
         match call {
@@ -155,7 +155,26 @@ fn printing_of(calls: &[Option<&str>]) -> Printing {
             None => program.log(),
         }
     }
-    program.finish().1
+    program
+}
+
+fn printing_of(calls: &[Option<&str>]) -> Printing {
+    program_with(calls).finish().1
+}
+
+#[test]
+fn a_greeting_and_a_farewell_are_no_burst_of_lines() {
+    let line = Some("line\n");
+    for (calls, is_burst) in [
+        (&[None, None, line, line][..], true),
+        (&[None, Some("1\n2\n"), None, Some("3\n4\n")], true),
+        (&[line, line, None, line, None, line, line], false),
+        (&[None], false),
+    ] {
+        let (timeline, _, _workspace, _directory) = program_with(calls).finish();
+        let lines = timeline.acknowledgements(|_| true).unwrap();
+        assert_eq!(lines.come_in_bursts(), is_burst, "{calls:?}");
+    }
 }
 
 #[test]

@@ -27,6 +27,11 @@ pub enum IoError {
         /// Number of the disk's read request, from 1.
         number: u32,
     },
+    /// A read of the program has failed with EIO.
+    ProgramRead {
+        /// Number of the disk's read request, from 1.
+        number: u32,
+    },
 }
 
 /// The error that has come before a failed state.
@@ -48,7 +53,7 @@ impl IoError {
             IoError::Call { path, .. } | IoError::FullDisk { path } => {
                 *path = super::pattern(path.as_ref());
             }
-            IoError::Read { number } => {
+            IoError::Read { number } | IoError::ProgramRead { number } => {
                 return self.to_string().replace(&number.to_string(), "*");
             }
         }
@@ -74,7 +79,9 @@ impl fmt::Display for IoError {
             IoError::FullDisk { path } => {
                 write!(f, "the disk filled up while {} grew", named(path))
             }
-            IoError::Read { number } => write!(f, "read number {number} failed with EIO"),
+            IoError::Read { number } | IoError::ProgramRead { number } => {
+                write!(f, "read number {number} failed with EIO")
+            }
         }
     }
 }
@@ -83,7 +90,9 @@ impl fmt::Display for IoError {
 impl fmt::Display for AfterError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let command = match self.error {
-            IoError::Call { .. } | IoError::FullDisk { .. } => "program",
+            IoError::Call { .. } | IoError::FullDisk { .. } | IoError::ProgramRead { .. } => {
+                "program"
+            }
             IoError::Read { .. } => "check",
         };
         write!(f, "{}, and the {command} {}", self.error, self.ending)

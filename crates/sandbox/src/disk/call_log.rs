@@ -90,10 +90,13 @@ impl Entry {
     }
 }
 
+/// Gets a thread that waits for the disk, with its call and the path of its file.
+type Take = dyn Fn(u32, DiskCall, &Path) -> Callers + Send + Sync;
+
 /// Takes the stacks of the calls on chosen files.
 pub(super) struct Tracer {
     patterns: Vec<String>,
-    take: Box<dyn Fn(u32) -> Callers + Send + Sync>,
+    take: Box<Take>,
     /// New files, each with the number of further calls that get a stack.
     new_files: Mutex<HashMap<PathBuf, u8>>,
 }
@@ -107,7 +110,7 @@ impl fmt::Debug for Tracer {
 impl Tracer {
     pub(super) fn new(
         patterns: Vec<String>,
-        take: impl Fn(u32) -> Callers + Send + Sync + 'static,
+        take: impl Fn(u32, DiskCall, &Path) -> Callers + Send + Sync + 'static,
     ) -> Tracer {
         Tracer {
             patterns,
@@ -124,7 +127,7 @@ impl Tracer {
 
         // A held call never returns, and the kernel's own writes have no thread.
         let has_thread = entry.outcome != Outcome::Held && entry.thread != 0;
-        (is_wanted && has_thread).then(|| (self.take)(entry.thread))
+        (is_wanted && has_thread).then(|| (self.take)(entry.thread, entry.call, &entry.path))
     }
 
     fn is_new(&self, entry: &Entry) -> bool {

@@ -248,11 +248,11 @@ impl Disk {
     }
 
     /// Takes the stacks of the calls on files with these [patterns](pattern) from now on. `take` gets a thread that
-    /// waits for the disk, and must not wait for that thread.
+    /// waits for the disk, with its call and its file, and must not wait for that thread.
     pub fn trace(
         &self,
         patterns: Vec<String>,
-        take: impl Fn(u32) -> Callers + Send + Sync + 'static,
+        take: impl Fn(u32, DiskCall, &Path) -> Callers + Send + Sync + 'static,
     ) {
         self.files
             .tracer

@@ -164,7 +164,7 @@ pub fn interrupted_files(state: &CrashState) -> Option<String> {
 pub(crate) fn fault_of(state: &CrashState) -> Harm {
     match (state.after_error().map(|after| &after.error), state.crash) {
         (Some(IoError::FullDisk { .. }), _) => Harm::DiskFull,
-        (Some(IoError::Call { .. } | IoError::Read { .. }), _) => Harm::DiskError,
+        (Some(_), _) => Harm::DiskError,
         (None, Crash::Kill) => Harm::Kill,
         (None, Crash::PowerLoss) => Harm::PowerLoss,
     }

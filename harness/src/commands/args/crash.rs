@@ -79,6 +79,7 @@ pub struct CrashArgs {
     #[arg(
         long,
         value_name = "REGEX",
+        value_parser = regular_expression,
         requires = "dump",
         conflicts_with = "check"
     )]
@@ -104,6 +105,16 @@ pub struct CrashArgs {
     program: Vec<String>,
     #[command(flatten)]
     run: RunArgs,
+}
+
+/// The library's error draws the pattern and an arrow, and names the mistake in its last line.
+fn regular_expression(text: &str) -> Result<regex::bytes::Regex, String> {
+    regex::bytes::Regex::new(text).map_err(|error| {
+        let error = error.to_string();
+        let mistake = error.lines().last().unwrap_or_default();
+        let mistake = mistake.trim_start_matches("error: ");
+        format!("give a regular expression such as '^saved ' ({mistake})")
+    })
 }
 
 /// Hides the flags that concern clusters and clients, and rewords the help of the others where it speaks of those.

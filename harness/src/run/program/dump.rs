@@ -53,15 +53,12 @@ impl Dumps {
         data.is_some() && data == self.data_at(line - 1)
     }
 
-    /// Returns the idle lines after which the dump has changed. `end` is the number of the program's end.
-    pub(super) fn idle_before_last_change(&self, end: usize) -> Vec<usize> {
-        let Some(last) = self.data_at(end) else {
-            return Vec::new();
-        };
-        let mut lines = 1..end;
-        let before_change = lines.rfind(|line| self.data_at(*line).is_some_and(|it| it != last));
-        let lines = 1..=before_change.unwrap_or(0);
-        lines.filter(|line| self.is_idle(*line)).collect()
+    /// Returns the number of the first acknowledgement from which all learned dumps equal the dump at the program's `end`.
+    /// `None` if no dump differs.
+    pub(super) fn last_change(&self, end: usize) -> Option<usize> {
+        let last = self.data_at(end)?;
+        let before = (0..end).rfind(|line| self.data_at(*line).is_some_and(|it| it != last))?;
+        Some(before + 1)
     }
 
     pub(super) fn accept_any_before(&self, number: usize) {
@@ -122,29 +119,21 @@ fn lines_of(text: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use rand::rngs::StdRng;
-    use rand::{RngExt as _, SeedableRng as _};
-
     use super::*;
 
     #[test]
-    fn a_line_is_named_if_it_leaves_the_dump_as_it_was_and_any_later_dump_differs() {
-        for seed in 0..500 {
-            let mut rng = StdRng::seed_from_u64(seed);
-            let end = rng.random_range(1..8);
-            let digests = Vec::from_iter((0..=end).map(|_| rng.random_range(1..4)));
-
+    fn the_last_change_may_come_at_the_first_line_or_at_the_end() {
+        for (digests, change) in [
+            ([1, 2, 2, 2], Some(1)),
+            ([1, 2, 1, 1], Some(2)),
+            ([1, 2, 3, 4], Some(3)),
+            ([1, 1, 1, 1], None),
+        ] {
             let dumps = Dumps::default();
-            for (number, digest) in digests.iter().enumerate() {
-                dumps.learn(number, Some(*digest));
+            for (number, digest) in digests.into_iter().enumerate() {
+                dumps.learn(number, Some(digest));
             }
-
-            let expected = (1..end).filter(|line| {
-                let mut later = digests[*line..].iter();
-                digests[*line] == digests[line - 1] && later.any(|it| *it != digests[*line])
-            });
-            let named = dumps.idle_before_last_change(end);
-            assert_eq!(named, Vec::from_iter(expected), "{digests:?}");
+            assert_eq!(dumps.last_change(3), change, "{digests:?}");
         }
     }
 
@@ -155,7 +144,7 @@ mod tests {
         for (number, digest) in [7, EMPTY, 8].into_iter().enumerate() {
             dumps.learn(number, Some(digest));
         }
-        assert_eq!(dumps.idle_before_last_change(2), [1]);
+        assert!(dumps.is_idle(1));
     }
 
     #[test]

@@ -146,7 +146,11 @@ impl Examination<'_> {
         if late_lines.is_none() && !failures.has_hung {
             let idle = self.idle_lines(&mut workers[0]);
             let idle = idle.unwrap_or_else(|error| Some(Gap::of_error(error)));
-            gaps.extend(idle.or(failures.late_lines));
+            // Lines that may be late are not called early. Without marks, they may be no acknowledgements at all.
+            gaps.extend(match idle {
+                Some(Gap::IdleLines(_)) => idle,
+                _ => failures.late_lines.or(idle),
+            });
         }
 
         if let Some(coverage) = &mut file.coverage {

@@ -145,9 +145,9 @@ impl Failures {
 
     fn is_ahead(&mut self, worker: &mut Worker<'_>, suspect: &Suspect) -> io::Result<bool> {
         let examination = worker.examination;
-        let is_wrong_dump = suspect.complaint.is_wrong_data();
+        let Suspect { job, complaint, .. } = suspect;
         let late_lines = self.late_lines.as_ref();
-        let Some(gap) = examination.excuse(&suspect.job, is_wrong_dump, late_lines, worker)? else {
+        let Some(gap) = examination.excuse(job, complaint, late_lines, worker)? else {
             return Ok(false);
         };
 

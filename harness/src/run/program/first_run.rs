@@ -16,7 +16,7 @@ use serde_json::json;
 use super::Test;
 use super::answer::Answer;
 use super::errors::CallKinds;
-use super::filter::Pipes;
+use super::filter::{Route, Streams};
 use super::paths::{TICK, Used, Watch};
 use super::shell::{End, LOOK_EVERY, NODE, follow};
 use crate::run::calls::output::Output;
@@ -42,7 +42,7 @@ const CANNOT_START: [i32; 2] = [126, 127];
 /// Number of the last lines of a failed setup that its message quotes.
 const QUOTED_LINES: usize = 5;
 
-/// Bytes of standard error that are searched for reports of progress.
+/// Bytes of standard error that are searched for acknowledgements.
 const SEARCHED_BYTES: usize = 1 << 20;
 
 /// The results of the first run.
@@ -54,8 +54,7 @@ pub(in crate::run) struct Course {
     pub(super) has_left_processes: bool,
     /// The beginning of its standard error.
     pub(super) error_output: Vec<u8>,
-    /// True if its lines have passed through another process.
-    pub(super) has_filter: bool,
+    pub(super) route: Route,
     pub(super) program_time: Duration,
     /// Empty without `--errors`.
     pub(super) calls: CallKinds,
@@ -225,7 +224,7 @@ impl Test<'_> {
         let disk = testbed.cluster.disks().of(NODE);
         let census = self.shell.has_errors.then(|| CallKinds::count_on(disk));
         let output = testbed.cluster.disks().of_output();
-        let pipes = Pipes::watch(disk, output.ok_or(io::ErrorKind::NotFound)?);
+        let streams = Streams::watch(disk, output.ok_or(io::ErrorKind::NotFound)?);
 
         let began = Instant::now();
         let deadline = began + limit;
@@ -272,7 +271,7 @@ impl Test<'_> {
             is_out_of_time,
             has_left_processes,
             error_output,
-            has_filter: lock(&pipes).has_filter(),
+            route: lock(&streams).route(),
             program_time: began.elapsed(),
             calls: census.map(|census| census.finish(disk)).unwrap_or_default(),
             check: FinalCheck::Missing,

@@ -43,6 +43,12 @@ pub(super) enum Gap {
     DumpChangesData,
     /// These quoted lines have left the dump as it was.
     IdleLines(String),
+    /// The same for lines that match `--acknowledgements`.
+    IdleAcknowledgements(String),
+    /// The dump has changed after this last line.
+    ChangeAfterLines(String),
+    /// A state with a wrong dump may only be ahead of these lines, which came with the same dump.
+    SharedDump(String),
     /// No line matches `--acknowledgements`.
     NoMarkedLine,
     BufferedOutput,
@@ -79,18 +85,19 @@ impl Gap {
     pub(super) fn of_error(error: io::Error) -> Gap {
         Gap::Error(error.to_string())
     }
+}
 
-    pub(super) fn idle_lines(lines: &Acknowledgements, numbers: &[usize]) -> Gap {
-        let mut quoted = Vec::new();
-        for number in numbers.iter().take(QUOTED_LINES) {
-            let line = quotation(lines.text(*number).trim_ascii_end(), QUOTED_LENGTH);
-            quoted.push(format!("{line:?}"));
-        }
-        if numbers.len() > QUOTED_LINES {
-            quoted.push(counted(numbers.len() - QUOTED_LINES, "more line"));
-        }
-        Gap::IdleLines(quoted.join(", "))
+/// Quotes the acknowledgements with these numbers.
+pub(super) fn quoted_lines(lines: &Acknowledgements, numbers: &[usize]) -> String {
+    let mut quoted = Vec::new();
+    for number in numbers.iter().take(QUOTED_LINES) {
+        let line = quotation(lines.text(*number).trim_ascii_end(), QUOTED_LENGTH);
+        quoted.push(format!("{line:?}"));
     }
+    if numbers.len() > QUOTED_LINES {
+        quoted.push(counted(numbers.len() - QUOTED_LINES, "more line"));
+    }
+    quoted.join(", ")
 }
 
 /// Prints a clause that can follow "because".
@@ -147,6 +154,21 @@ impl fmt::Display for Gap {
                  make a loss legal: print each line after its commit, or mark the lines that are acknowledgements, \
                  as in --acknowledgements '^saved '"
             ),
+            Gap::IdleAcknowledgements(lines) => write!(
+                f,
+                "the program acknowledged {lines} before the data reached its files, or without any new data, since the dump did \
+                 not change there: print one acknowledgement after each commit, or use --check to see what a crash loses"
+            ),
+            Gap::ChangeAfterLines(line) => write!(
+                f,
+                "the dump changed after the last acknowledgement {line}, so the program may acknowledge data before that data \
+                 reaches its files: print each acknowledgement after its commit, also for the last commit"
+            ),
+            Gap::SharedDump(lines) => write!(
+                f,
+                "a crash state has an unexpected dump, but the program then printed {lines} with one dump for several lines, so that \
+                 state may only be ahead of its lines: print and flush exactly one acknowledgement after each commit, or use --check"
+            ),
             Gap::NoMarkedLine => f.write_str(
                 "no line on standard output matches --acknowledgements: correct that pattern",
             ),
@@ -161,8 +183,8 @@ impl fmt::Display for Gap {
                  flush standard output after each line, and print one line for each commit",
             ),
             Gap::FilteredOutput => f.write_str(
-                "the program's lines passed through a pipe and another process, so their times say nothing about its commits: \
-                 let the program print straight to standard output",
+                "the program's lines seem to have passed through a pipe or a file and another process, so their times say nothing about its commits: \
+                 let the process that changes the files print straight to standard output, or to /dev/null if its lines promise nothing",
             ),
             Gap::ErrorOutput => f.write_str(
                 "the program seems to report its progress only to standard error, so no state had those acknowledgements: \

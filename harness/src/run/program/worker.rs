@@ -11,12 +11,13 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use recording::{Acknowledgements, Candidate, Crashed, Recorder, Timeline, Workspace};
-use sandbox::disk::{Call, Disk, Rule, Trouble};
+use sandbox::disk::Disk;
 use sandbox::process::{Launcher, View};
 use sandbox_types::disk::io_error::AfterError;
 
 use super::answer::{Answer, Complaint, EMPTY};
 use super::dump::Dumps;
+use super::errors::failed_read;
 use super::examination::Examination;
 use super::shell::{Cancel, End, NODE};
 use records::run::calls::{self, DATA, HOME, TEMPORARY};
@@ -171,13 +172,9 @@ impl<'a> Worker<'a> {
         cancel: Cancel<'_>,
     ) -> io::Result<Option<(End, Option<Arc<Timeline>>)>> {
         const OWNER: u64 = 1;
-        let rule = Rule {
-            trouble: Trouble::Fails(Call::Read, u64::from(number) - 1),
-            files: None,
-        };
 
         let earlier_errors = self.disk.affected(OWNER);
-        self.disk.want(OWNER, Some(rule));
+        self.disk.want(OWNER, Some(failed_read(number)));
         let called = self.call(job, limit, cancel);
         self.disk.want(OWNER, None);
 

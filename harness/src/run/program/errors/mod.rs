@@ -1,4 +1,4 @@
-//! `ordeal crash --errors`: fails each kind of call of the program, and the reads of its check.
+//! `ordeal crash --errors`: fails each kind of call of the program, its reads, and the reads of its check.
 //!
 //! After an error the program may exit as it likes, but the check must pass on its final files and on the crash states since
 //! the error. A check with a failed read may refuse its files, but must pass on what it leaves once the error is gone.
@@ -25,9 +25,10 @@ use console::counts::counted;
 use kinds::Aim;
 use records::result::not_tested::NotTested;
 use records::run::crash_states::TestedErrors;
-use rerun::Rerun;
+use rerun::{Rerun, Target};
 
 pub(super) use kinds::CallKinds;
+pub(super) use rerun::failed_read;
 
 /// Most crash states after one error.
 const MOST_STATES: usize = 40;
@@ -35,7 +36,7 @@ const MOST_STATES: usize = 40;
 const TIME_OF_STATES: Duration = Duration::from_millis(500);
 const FEWEST_STATES: usize = 3;
 
-/// Most states on which the reads of the check fail, and most reads that fail on one state.
+/// Most states on which the reads of the check fail, and most reads that fail on one state or in the program.
 const MOST_RECOVERIES: usize = 6;
 const MOST_READS: u32 = 64;
 
@@ -96,7 +97,9 @@ impl<'a> ErrorTests<'a> {
                 earlier_calls: 0,
                 ..aim.clone()
             };
-            if self.inject(aim)? || !hit.contains(&aim.kind) && self.inject(&first)? {
+            if self.inject(Target::Step(aim))?
+                || !hit.contains(&aim.kind) && self.inject(Target::Step(&first))?
+            {
                 hit.insert(&aim.kind);
             }
             self.tested.kinds = hit.len();
@@ -109,9 +112,11 @@ impl<'a> ErrorTests<'a> {
             }),
         }
 
+        not_tested.extend(self.fail_reads_of_program()?);
+
         for aim in rounds[1..].iter().flatten() {
             if !self.must_stop(true) {
-                hit.extend(self.inject(aim)?.then_some(&aim.kind));
+                hit.extend(self.inject(Target::Step(aim))?.then_some(&aim.kind));
             }
         }
         self.tested.kinds = hit.len();
@@ -127,6 +132,21 @@ impl<'a> ErrorTests<'a> {
         Ok(())
     }
 
+    /// Fails the reads of the program in turn. Returns a note if the program may have further reads.
+    fn fail_reads_of_program(&mut self) -> io::Result<Option<NotTested>> {
+        let mut failed = 0;
+        while failed < MOST_READS && !self.must_stop(failed > 0) {
+            if !self.inject(Target::Read(failed + 1))? {
+                return Ok(None);
+            }
+            failed += 1;
+        }
+
+        let reads = counted(failed as usize, "read");
+        let reason = format!("only {reads} of the program failed, and no later read did");
+        Ok(Some(NotTested::IoErrors { reason }))
+    }
+
     fn must_stop(&self, has_time_limit: bool) -> bool {
         let test = self.examination.test;
         let is_late = has_time_limit && self.began.elapsed() > test.testbed.plan.stimulus.time;
@@ -134,7 +154,7 @@ impl<'a> ErrorTests<'a> {
     }
 
     /// Runs the program with one error, and tests its states. Returns false if the error has not come.
-    fn inject(&mut self, aim: &Aim) -> io::Result<bool> {
+    fn inject(&mut self, target: Target<'_>) -> io::Result<bool> {
         let cluster = self.examination.test.testbed.cluster;
         let directory = cluster.recording_directory().join("error");
 
@@ -143,7 +163,7 @@ impl<'a> ErrorTests<'a> {
             wait = self.examination.test.testbed.plan.stimulus.time;
         }
 
-        let rerun = rerun::run(self.examination, aim, wait, &directory)?;
+        let rerun = rerun::run(self.examination, target, wait, &directory)?;
         let has_come = rerun.is_some();
         if let Some(rerun) = rerun {
             if rerun.is_killed {

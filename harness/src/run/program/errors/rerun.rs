@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use recording::{Answer, Mark, Recorder, Reply, Timeline, Workspace};
-use sandbox::disk::{Disk, DiskCall, Rule, Trouble};
+use sandbox::disk::{Call, Disk, DiskCall, Rule, Trouble};
 use sandbox::process::{Launcher, View};
 use sandbox_types::disk::io_error::{AfterError, IoError};
 use sandbox_types::disk::lost::text;
@@ -23,9 +23,17 @@ const PATIENCE: u32 = 5;
 /// Time that such a run gets in addition.
 const MORE_PATIENCE: Duration = Duration::from_secs(2);
 
+/// The call that gets the error of a run.
+#[derive(Clone, Copy)]
+pub(super) enum Target<'a> {
+    Step(&'a Aim),
+    /// The disk's read request with this number, from 1. Reads are no steps, so they have no kinds.
+    Read(u32),
+}
+
 /// A run in which the error has come.
 pub(super) struct Rerun {
-    /// Its crash points begin at the error.
+    /// Its crash points begin at the error, unless that is a failed read.
     pub(super) timeline: Arc<Timeline>,
     pub(super) after_error: AfterError,
     /// True if the program was still at work at its time limit.
@@ -41,7 +49,7 @@ pub(super) fn patience(usual: Duration) -> Duration {
 /// `wait` is the time that a program gets which waits after its error, as before a retry.
 pub(super) fn run(
     examination: &Examination<'_>,
-    aim: &Aim,
+    target: Target<'_>,
     wait: Duration,
     directory: &Path,
 ) -> io::Result<Option<Rerun>> {
@@ -70,7 +78,13 @@ pub(super) fn run(
     })?;
     recorder.mark(Mark::Ready);
     recorder.mark(Mark::Request(0));
-    let error = arm(examination, aim, &disk, &recorder);
+    let error = match target {
+        Target::Step(aim) => arm(examination, aim, &disk, &recorder),
+        Target::Read(number) => {
+            disk.want(OWNER, Some(failed_read(number)));
+            Arc::new(OnceLock::from(IoError::ProgramRead { number }))
+        }
+    };
 
     let launcher = Launcher::new(View {
         directories: vec![(data, shell.disk.clone()), (work, shell.work.clone())],
@@ -106,7 +120,8 @@ pub(super) fn run(
     let (timeline, _) = Timeline::of_program(recording)?;
 
     // A write within a partly used sector still fits on a full disk.
-    let has_come = aim.mishap == Mishap::Fails || disk.affected(OWNER) > 0;
+    let is_certain = matches!(target, Target::Step(aim) if aim.mishap == Mishap::Fails);
+    let has_come = is_certain || disk.affected(OWNER) > 0;
     let is_whole = end != End::Cancelled && timeline.early_end().is_none();
     Ok(error
         .get()
@@ -120,6 +135,14 @@ pub(super) fn run(
             },
             is_killed: matches!(end, End::Late(_)),
         }))
+}
+
+/// Returns the rule that fails the read with this number, from 1.
+pub(in crate::run::program) fn failed_read(number: u32) -> Rule {
+    Rule {
+        trouble: Trouble::Fails(Call::Read, u64::from(number) - 1),
+        files: None,
+    }
 }
 
 /// Lets the disk wait for the call. Returns the place in which the error appears once it has come.

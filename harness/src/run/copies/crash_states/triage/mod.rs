@@ -62,6 +62,7 @@ impl Signature {
             }
             Some(IoError::FullDisk { path }) => Some(format!("write {}", pattern(path.as_ref()))),
             Some(IoError::Read { .. }) => Some("read".into()),
+            Some(IoError::ProgramRead { .. }) => Some("read of the program".into()),
             None => interrupted_files(state).filter(|_| self.symptoms.iter().any(is_wrong_dump)),
         }
     }
