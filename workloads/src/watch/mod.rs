@@ -192,6 +192,8 @@ fn wrong(truth: &Truth, watch: &Seen) -> Option<(AnomalyKind, String, Option<usi
         }
     }
     watch.changes.last()?;
+
+    let mut first_delete = None;
     for (revision, changes) in truth.all.range(watch.from..=last) {
         for (change, proof) in changes {
             if !seen.contains(&(*revision, change.clone())) {
@@ -201,15 +203,14 @@ fn wrong(truth: &Truth, watch: &Seen) -> Option<(AnomalyKind, String, Option<usi
                     words(change)
                 );
                 // A compaction can have this one effect, and its known entry must not excuse other gaps.
-                let anomaly = match change {
-                    (_, None) if *revision == watch.from => AnomalyKind::MissedFirstDelete,
-                    _ => AnomalyKind::MissedChange,
-                };
-                return Some((anomaly, text, Some(*proof)));
+                if change.1.is_some() || *revision > watch.from {
+                    return Some((AnomalyKind::MissedChange, text, Some(*proof)));
+                }
+                first_delete.get_or_insert((AnomalyKind::MissedFirstDelete, text, Some(*proof)));
             }
         }
     }
-    None
+    first_delete
 }
 
 impl Checker for Changes {
@@ -273,4 +274,21 @@ impl Checker for Changes {
             false => watch,
         }
     }
+}
+
+#[test]
+fn a_missed_first_delete_hides_no_other_gap() {
+    let mut truth = Truth::default();
+    for (revision, value) in [(2, None), (3, Some(3)), (4, Some(4))] {
+        let change = ("k0".into(), value);
+        truth.all.insert(revision, [(change, 0)].into());
+    }
+
+    let watch = Seen {
+        operation: 1,
+        from: 2,
+        changes: vec![(4, ("k0".into(), Some(4)))],
+    };
+    let anomaly = wrong(&truth, &watch).map(|(anomaly, ..)| anomaly);
+    assert_eq!(anomaly, Some(AnomalyKind::MissedChange));
 }
