@@ -178,6 +178,11 @@ impl Wait {
         }
     }
 
+    /// Returns true if nothing is left for another round.
+    pub fn is_over(&self) -> bool {
+        self.later.is_empty()
+    }
+
     /// Prepares a round, while no request is open. `limit` is the recovery limit. Returns the pause before the round, or
     /// `None` if the wait is over.
     pub fn next_round(&mut self, now: Duration, limit: Duration) -> Option<Duration> {

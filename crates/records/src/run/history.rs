@@ -20,6 +20,10 @@ const FLUSH_EVERY: Duration = Duration::from_millis(20);
 /// operation with number n, counted from 0, should begin n / rate seconds after that event.
 pub const OPEN_LOOP: &str = "open-loop";
 
+/// Name of the event after which clients only test whether watches catch up, leases and locks expire, and sessions work.
+/// These requests have pauses between them, so they are no part of the load. A run that needs none lacks this event.
+pub const END_OF_LOAD: &str = "end-of-load";
+
 /// Writer of the history file.
 ///
 /// It keeps no events in memory, because a long run would fill it. The checks read the file.

@@ -16,6 +16,7 @@ use crate::checks::{Input, Output};
 use crate::failures::{CheckFailure, Proof};
 use crate::metrics::operations::only_reads;
 use console::counts::counted;
+use records::run::history::END_OF_LOAD;
 
 /// Most keys that the verdict explains.
 const EXPLAINED: usize = 10;
@@ -72,7 +73,7 @@ fn delay(history: &History, change: [usize; 2], limit_s: f64) -> Option<String> 
     let last_cause = (0..change[0]).rev().find(|at| {
         let event = columns.event(*at);
         let is_write = !event.is_final && !only_reads(&event.f, || event.value.clone());
-        is_write || event.process == Process::Nemesis
+        (is_write || event.process == Process::Nemesis) && event.f != END_OF_LOAD
     })?;
 
     let quiet_since_ns = columns.time_ns(last_cause);

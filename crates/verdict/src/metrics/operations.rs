@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::metrics::names::Names;
 use records::run::calls;
-use records::run::history::OPEN_LOOP;
+use records::run::history::{END_OF_LOAD, OPEN_LOOP};
 
 /// Verb that renews a lease. A leader may do that by itself.
 pub const KEEP_ALIVE: &str = "keep-alive";
@@ -119,12 +119,30 @@ impl OpenLoop {
     }
 }
 
-/// All operations of clients, without the final reads. Each [`Sample`] is made when it is needed, because a
+/// Returns the position of the event [`END_OF_LOAD`], if the history has one.
+fn end_of_load(history: &History) -> Option<usize> {
+    let columns = history.columns();
+    (0..columns.len()).rfind(|event| {
+        columns.process(*event) == Process::Nemesis && columns.verb(*event) == END_OF_LOAD
+    })
+}
+
+/// Returns the operations up to the last one of the load.
+pub fn until_end_of_load(history: &History) -> &[Operation] {
+    let end = end_of_load(history).unwrap_or(usize::MAX);
+    let operations = history.operations();
+    let last = operations
+        .iter()
+        .rposition(|operation| operation.invoke() < end && !history.is_final(operation));
+    &operations[..last.map_or(0, |last| last + 1)]
+}
+
+/// All operations of the load, without the final reads. Each [`Sample`] is made when it is needed, because a
 /// long run has millions.
 #[derive(Debug)]
 pub struct Samples<'a> {
     history: &'a History,
-    /// Operations up to the last one that is no final read, in the order in which they started.
+    /// Operations up to the last one of the load, in the order in which they started.
     operations: &'a [Operation],
     /// Types of operations, sorted by name.
     pub verbs: Names<'a>,
@@ -139,7 +157,7 @@ pub struct Samples<'a> {
     soonest_ns: Vec<Option<u64>>,
     /// Start of the first operation. The time before it belongs to the start of the cluster.
     pub begin_ns: u64,
-    /// Time of the last event that does not belong to a final read.
+    /// Time of the last event of the load.
     pub end_ns: u64,
 }
 
@@ -155,11 +173,7 @@ impl<'a> Samples<'a> {
         // The final reads follow a pause without clients. The checks use them, but they do not
         // count as service.
         let is_final = |operation: &Operation| columns.is_final(operation.invoke());
-        let operations = history.operations();
-        let last = operations
-            .iter()
-            .rposition(|operation| !is_final(operation));
-        let operations = &operations[..last.map_or(0, |last| last + 1)];
+        let operations = until_end_of_load(history);
         let [mut verbs, mut nodes] = [Names::default(), Names::default()];
         for operation in operations.iter().filter(|operation| !is_final(operation)) {
             let invoke = operation.invoke();
@@ -186,7 +200,10 @@ impl<'a> Samples<'a> {
             begin_ns: operations
                 .first()
                 .map_or(0, |first| columns.time_ns(first.invoke())),
-            end_ns: main_end_ns(columns),
+            end_ns: match end_of_load(history) {
+                Some(end) => columns.time_ns(end.saturating_sub(1)),
+                None => main_end_ns(columns),
+            },
         };
         let mut later = None;
         for chunk in (0..samples.soonest_ns.len()).rev() {
@@ -275,7 +292,9 @@ impl<'a> Samples<'a> {
                 && verb.is_some_and(|verb| self.counts[verb as usize])
         };
         let served = (0..columns.len()).filter(counts);
-        served.map(|event| columns.time_ns(event))
+        served
+            .map(|event| columns.time_ns(event))
+            .take_while(|time_ns| *time_ns <= self.end_ns)
     }
 
     /// Returns the time of the first served completion among operations that started at `ns` or

@@ -134,6 +134,7 @@ mod tests {
     use std::time::Duration;
 
     use checker::{Event, History, Kind, Process};
+    use records::run::history::END_OF_LOAD;
 
     use super::super::operations::Answer;
     use super::*;
@@ -172,6 +173,29 @@ mod tests {
             outages(&[(0, 5, ok), (5, 900, ok), (900, 905, ok)], 905),
             [(5, 900)]
         );
+    }
+
+    #[test]
+    fn a_slow_request_after_the_load_is_no_outage() {
+        let client = Process::Client(0);
+        let events = [
+            (client, Kind::Invoke, "read", 0),
+            (client, Kind::Ok, "read", 5),
+            (Process::Nemesis, Kind::Info, END_OF_LOAD, 400),
+            (client, Kind::Invoke, "read", 500),
+            (client, Kind::Fail, "read", 900),
+        ];
+        let events = (0..)
+            .zip(events)
+            .map(|(index, (process, kind, f, ms))| Event {
+                time: Duration::from_millis(ms),
+                ..Event::new(index, process, kind, f, ().into())
+            });
+
+        let history = History::new(events).unwrap();
+        let samples = Samples::new(&history);
+        assert_eq!(samples.length_ns(), 5 * MS);
+        assert_eq!(Outages::new(&samples).all, []);
     }
 
     #[test]

@@ -13,9 +13,11 @@ use crate::run::pacing::Shared;
 use cluster::deployment::Pinning;
 use cluster::health::recovery::{FailedRecovery, Problem};
 use console::counts::counted;
+use nemesis::Note;
 use records::node::NodeId;
 use records::result::not_tested::NotTested;
 use records::run::cause::{Obstacle, Unrecovered};
+use records::run::history::END_OF_LOAD;
 use stdx::sync::lock;
 
 /// Length of the wait from which the user is told about it. Leases take a few seconds in every run.
@@ -46,6 +48,14 @@ pub(super) async fn run(
         healed,
         cluster.began().elapsed(),
     );
+    if wait.is_over() {
+        return Vec::new();
+    }
+
+    let _ = clients.notes().send(Note {
+        f: END_OF_LOAD.into(),
+        value: serde_json::Value::Null,
+    });
     let wait = Arc::new(Mutex::new(wait));
 
     let mut is_announced = false;

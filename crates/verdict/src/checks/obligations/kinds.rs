@@ -15,6 +15,7 @@ use workloads::NO_LEASE;
 use workloads::allowances::{Allowances, When};
 
 use super::{load, service};
+use crate::metrics::operations::until_end_of_load;
 use console::counts::counted;
 use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
 use records::run::injection::Injection;
@@ -207,7 +208,7 @@ fn tallies(history: &History) -> BTreeMap<&str, Tally<'_>> {
 }
 
 fn of_main_phase(history: &History) -> impl Iterator<Item = &Operation> {
-    let operations = history.operations().iter();
+    let operations = until_end_of_load(history).iter();
     operations.filter(|operation| !history.columns().is_final(operation.invoke()))
 }
 
