@@ -285,3 +285,28 @@ fn a_scan_must_neither_miss_a_change_of_its_client_nor_go_back() {
     assert_eq!(judge(&monotonic, &forwards), Valid::Yes);
     assert_eq!(judge(&monotonic, &backwards), Valid::No);
 }
+
+#[test]
+fn no_promise_weakens_a_named_model_for_scans_in_transactions() {
+    let write = json!([["w", "k0", 1]]);
+    let events = [
+        (Kind::Invoke, write.clone()),
+        (Kind::Ok, write),
+        (Kind::Invoke, json!([["scan", "k0", "k9"]])),
+        (Kind::Ok, json!([["scan", "k0", "k9", []]])),
+    ];
+    let history =
+        history(events.map(|(kind, steps)| Event::new(0, Process::Client(0), kind, "txn", steps)));
+
+    let stale = Allowances {
+        stale_reads: When::Always,
+        ..Allowances::default()
+    };
+    let terms = Terms {
+        promise: "strong-session-serializable".parse().ok(),
+        is_model_named: true,
+        ..Terms::default()
+    };
+    let checkers = workloads::phantom::Phantom.checkers_allowing(&terms, &stale);
+    assert_eq!(checkers[0].check(&history).valid, Valid::No);
+}

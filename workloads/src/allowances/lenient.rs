@@ -28,7 +28,7 @@ pub(crate) fn checkers(
     let strict = workload.checkers_under(terms);
 
     // The user has asked for exactly this model.
-    if terms.is_model_named && workload.verbs() == ["txn"] {
+    if terms.is_model_named && matches!(workload.verbs(), ["txn"] | ["txn", "scan"]) {
         return strict;
     }
     lenient(strict, workload, allowances)
