@@ -354,7 +354,7 @@ fn why_unknown(summary: &Summary<'_>, ending: &Ending<'_>, is_single: bool) -> O
                 return words;
             }
             format!(
-                "{}. Give the run more --time before its failure, or accept such runs with --unknown-is ok.",
+                "{}. Accept such runs with --unknown-is ok, or leave out the faults that cause the known failure.",
                 words.trim_end_matches('.')
             )
         });
