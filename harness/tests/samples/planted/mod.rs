@@ -177,6 +177,11 @@ fn plant(sample: &Sample) -> Tried<'_> {
 
     let mut trials = Vec::new();
     for failure in Failure::ALL {
+        // A standstill in a sequence starts the workload, so its records would differ in more than the planting can change.
+        if failure == Failure::Outage && run.raw.observed("majority").next().is_none() {
+            continue;
+        }
+
         // One moment in each twentieth of the operations gives a share with little noise.
         for part in 0..MOMENTS {
             let positions = part * served.len() / MOMENTS..(part + 1) * served.len() / MOMENTS;
