@@ -9,6 +9,7 @@ use crate::failures::{CheckFailure, Class, Records};
 use records::result::failure::ClusterEvent;
 use records::run::cores::Period;
 use records::run::observation::Observation;
+use records::run::steps;
 
 /// The status of a node shows a new role within this time.
 const ASKED_WITHIN_NS: u64 = 1_000_000_000;
@@ -84,6 +85,17 @@ fn lacks_quorum(failure: &CheckFailure, run: Records<'_>) -> bool {
     // Nodes need the time of a failover to notice that they have a quorum again.
     let failover_ns = stdx::clock::nanos(run.plan.limits().failover());
     let earlier_ns = written_ns.saturating_sub(failover_ns);
+
+    // Sequences record no cores, so any of their faults may have taken the quorum.
+    if periods(earlier_ns, until_ns, run).next().is_none() {
+        let faults = steps::in_force(run.injections, run.observations);
+        return faults.iter().any(|fault| {
+            fault
+                .injected_ns
+                .is_some_and(|[from_ns, _]| from_ns <= certain_ns)
+                && fault.healed_ns.is_none_or(|[_, to_ns]| to_ns >= earlier_ns)
+        });
+    }
     let lacks_core = periods(earlier_ns, until_ns, run).any(|period| period.connected.is_empty());
 
     // A node that starts is outside the core only because it has not answered a probe yet.
