@@ -1,9 +1,11 @@
 //! Operations of a run as small records, in the order in which they started. All figures are
 //! computed from them.
 
-use checker::availability::{is_answer, is_served, main_end_ns};
+use checker::availability::{self, main_end_ns};
+use checker::history::MISMATCH;
 use checker::{History, Operation, Outcome, Process};
 use serde_json::Value;
+use workloads::NO_LEASE;
 
 use crate::metrics::names::Names;
 use records::run::calls;
@@ -35,13 +37,23 @@ pub fn mentions(value: &Value, word: &str) -> bool {
     }
 }
 
+/// Returns true if this event is a proper reply. That includes the refusal of a lock that is taken, or of a lease that has ended.
+fn is_answer(history: &History, event: usize) -> bool {
+    let columns = history.columns();
+    availability::is_answer(columns, event)
+        || matches!(
+            columns.error(event).map(|error| error.as_str()),
+            Some(MISMATCH | NO_LEASE)
+        )
+}
+
 /// Outcome of an operation, from the client's point of view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Answer {
     /// The operation happened.
     Ok,
-    /// A compare-and-set found another value. It did not happen, but the node replied, so it was
-    /// available.
+    /// A compare-and-set found another value, or a lock or lease was refused. It did not happen, but the node replied, so
+    /// it was available.
     Mismatch,
     /// The operation certainly did not happen.
     Fail,
@@ -52,9 +64,10 @@ pub enum Answer {
 impl Answer {
     /// Returns the outcome of an operation.
     pub fn of(history: &History, operation: &Operation) -> Answer {
+        let is_served = |end| is_answer(history, end);
         match operation.outcome {
             Outcome::Ok => Answer::Ok,
-            Outcome::Fail if is_served(history, operation) => Answer::Mismatch,
+            Outcome::Fail if operation.complete().is_some_and(is_served) => Answer::Mismatch,
             Outcome::Fail => Answer::Fail,
             Outcome::Info => Answer::Info,
         }
@@ -288,7 +301,7 @@ impl<'a> Samples<'a> {
             let verb = self.verbs.position(columns.verb_number(*event));
             !columns.is_final(*event)
                 && columns.process(*event) != Process::Nemesis
-                && is_answer(columns, *event)
+                && is_answer(self.history, *event)
                 && verb.is_some_and(|verb| self.counts[verb as usize])
         };
         let served = (0..columns.len()).filter(counts);
@@ -414,7 +427,25 @@ fn rank(count: usize, q: f64) -> Option<usize> {
 
 #[cfg(test)]
 mod tests {
+    use checker::{Event, Kind};
+
     use super::*;
+
+    #[test]
+    fn a_refused_lock_or_lease_was_served() {
+        for (error, is_served) in [(MISMATCH, true), (NO_LEASE, true), ("timed out", false)] {
+            let client = Process::Client(0);
+            let invocation = Event::new(0, client, Kind::Invoke, "renew", Value::Null);
+            let refusal = Event {
+                error: Some(error.into()),
+                ..Event::new(1, client, Kind::Fail, "renew", Value::Null)
+            };
+
+            let history = History::new([invocation, refusal]).unwrap();
+            let answer = Answer::of(&history, &history.operations()[0]);
+            assert_eq!(answer.served(), is_served, "{error}");
+        }
+    }
 
     #[test]
     fn quantiles_are_values_that_were_measured() {
