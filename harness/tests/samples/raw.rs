@@ -124,9 +124,10 @@ impl Operation {
         self.completion["type"] == "ok"
     }
 
-    /// A compare-and-set that has found another value is served too.
+    /// A compare-and-set that has found another value is served too, and so is a refused lock or lease.
     pub(super) fn is_served(&self) -> bool {
-        self.is_ok() || self.completion["error"] == "mismatch"
+        let error = &self.completion["error"];
+        self.is_ok() || error == "mismatch" || error == "no such lease"
     }
 
     pub(super) fn is_final(&self) -> bool {

@@ -33,9 +33,13 @@ pub(super) const KINDS: &[Kind] = &[
     },
 ];
 
-/// Returns the operations of the clients, without the final reads and the calls of commands.
+/// Returns the operations of the clients, without the calls of commands and all that follows the load.
 fn load(raw: &Raw) -> Vec<&Operation> {
+    let mut events = raw.history.iter();
+    let end = events.position(|event| event["f"] == "end-of-load");
+
     let mut load = Vec::from_iter(&raw.operations);
+    load.retain(|operation| end.is_none_or(|end| operation.events[0] < end));
     load.retain(|operation| {
         !operation.is_final() && operation.invocation["value"]["call"].is_null()
     });
