@@ -244,7 +244,10 @@ impl Entry {
         };
 
         self.system.as_ref().is_none_or(has_name)
-            && self.variant.as_ref().is_none_or(|own| own == variant)
+            && self
+                .variant
+                .as_ref()
+                .is_none_or(|own| own == variant || own == "*")
     }
 
     fn matches_system(&self, run: &Circumstances) -> bool {
