@@ -295,6 +295,11 @@ const BUGS: &[Bug] = &[
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(
         Class::Anomaly, "stale read", "Process 2's compare-and-set from 4 to 58 failed and said that it found no value"))
         .with(LostQuorum),
+    bug("minio", ["2025.1.20", "2026.1.1"], "partition", Shows::Explained(Class::LostWrite, LOST_WRITE, "n3 acknowledged the delete of r28 at 26.736 s."))
+        .with(LostQuorum),
+    bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(
+        Class::Anomaly, "stale read", "Process 2 read 26 from n2. But: Process 1 wrote no value through n1"))
+        .with(LostQuorum),
 
     bug("mongodb-sharded", ["8.3.7", "9.0.0"], "clock-skew",
         Shows::Symptom(Class::NoRecovery, "recovery", "no node could read 2 keys any more"))
@@ -402,8 +407,12 @@ const BUGS: &[Bug] = &[
     bug("zookeeper", ["3.8.0", "3.9.0"], "power-loss", Shows::Line(
         EXITED, "java.io.IOException: No snapshot found, but there are log entries. Something is broken!", ["snapshot", "epoch"]))
         .damaging("version-2/snapshot.0"),
+    bug("zookeeper:local-reads", ["3.8.0", "3.9.0"], "power-loss", Shows::Line(
+        EXITED, "java.io.IOException: No snapshot found, but there are log entries. Something is broken!", ["snapshot", "epoch"]))
+        .damaging("version-2/snapshot.0"),
     bug("zookeeper", ["3.8.4", "3.8.5"], "kill", LOSS).after(TRUNCATED),
     bug("zookeeper", ["3.9.1", "3.9.2"], "kill", LOSS).after(TRUNCATED),
+    bug("zookeeper:local-reads", ["3.9.1", "3.9.2"], "kill", LOSS).after(TRUNCATED),
     bug("zookeeper", ZOOKEEPER, "power-loss", LOSS).alone().damaging("version-2/log.1").after("First digest mismatch on txn: 72057594037927937"),
     bug("zookeeper", ZOOKEEPER, "power-loss", Shows::Symptom(Class::Anomaly, "queue", "found nothing though something was in"))
         .alone().damaging("version-2/log.1"),
