@@ -132,8 +132,9 @@ pub struct Interpreter {
 
     callers: Vec<Caller>,
     free: VecDeque<usize>,
-    /// The workers from this number on do only the reads that a fault orders, so open writes never keep them busy.
-    first_reader: usize,
+    /// The workers from this number on do only what a fault orders. Those of one node only read, so open writes never keep
+    /// them busy. The others only write.
+    first_reserve: usize,
     /// Ordered operations that wait for a free worker.
     ordered: VecDeque<Order>,
     totals: Arc<Totals>,
@@ -172,7 +173,7 @@ impl Interpreter {
         Interpreter {
             began,
             recorder,
-            first_reader: workers.len(),
+            first_reserve: workers.len(),
             callers: (workers.len() as u64..)
                 .take(call_slots)
                 .map(|process| Caller {
@@ -194,11 +195,11 @@ impl Interpreter {
         }
     }
 
-    /// Lets only the first `count` workers run the load, and keeps the others for ordered reads.
+    /// Lets only the first `count` workers run the load, and keeps the others in reserve for ordered operations.
     #[must_use]
     pub fn with_concurrency(mut self, count: usize) -> Interpreter {
         self.free.truncate(count);
-        self.first_reader = self.free.len();
+        self.first_reserve = self.free.len();
         self
     }
 
@@ -274,7 +275,7 @@ impl Interpreter {
                 },
                 () = tokio::time::sleep_until(wake.into()) => {
                     // No completion will end this wait of the generator.
-                    if self.pending && self.free.len() == self.first_reader {
+                    if self.pending && self.free.len() == self.first_reserve {
                         self.pending = false;
                     }
                 }
@@ -361,16 +362,9 @@ impl Interpreter {
     fn dispatch_orders(&mut self, phase: &mut Phase) {
         self.ordered.retain(|order| !order.answer.is_closed());
 
-        for reader in self.first_reader..self.workers.len() {
-            let worker = &self.workers[reader];
-            let position = self.ordered.iter().position(|Order { request, .. }| {
-                !request.op.may_change() && request.node.map(NodeId) == worker.pinned
-            });
-            let position = position.filter(|_| worker.open.is_none());
-            if let Some(order) = position.and_then(|position| self.ordered.remove(position)) {
-                self.invoke_order(phase, reader, order);
-            }
-        }
+        self.dispatch_to_reserve(phase, |request, pinned| {
+            !request.op.may_change() && request.node.map(NodeId) == pinned
+        });
 
         while let Some(order) = self.next_order() {
             // Any other worker needs a second client for that node, which may be a new process.
@@ -383,6 +377,27 @@ impl Interpreter {
                 return;
             };
             self.invoke_order(phase, worker, order);
+        }
+
+        self.dispatch_to_reserve(phase, |request, pinned| {
+            request.op.may_change() && pinned.is_none()
+        });
+    }
+
+    /// Gives each idle worker of the reserve the oldest order that fits the node to which that worker is pinned.
+    fn dispatch_to_reserve(
+        &mut self,
+        phase: &mut Phase,
+        fits: fn(&Request, Option<NodeId>) -> bool,
+    ) {
+        for number in self.first_reserve..self.workers.len() {
+            let worker = &self.workers[number];
+            let mut orders = self.ordered.iter();
+            let position = orders.position(|order| fits(&order.request, worker.pinned));
+            let position = position.filter(|_| worker.open.is_none());
+            if let Some(order) = position.and_then(|position| self.ordered.remove(position)) {
+                self.invoke_order(phase, number, order);
+            }
         }
     }
 
@@ -401,7 +416,7 @@ impl Interpreter {
         if self.free.is_empty() {
             return None;
         }
-        if 3 * self.free.len() > self.first_reader {
+        if 3 * self.free.len() > self.first_reserve {
             return self.ordered.pop_front();
         }
 
@@ -512,7 +527,7 @@ impl Interpreter {
             Kind::Fail => self.totals.fail.fetch_add(1, Relaxed),
             _ => self.totals.info.fetch_add(1, Relaxed),
         };
-        if done.worker < self.first_reader {
+        if done.worker < self.first_reserve {
             self.free.push_back(done.worker);
         }
         self.pending = false;

@@ -63,11 +63,11 @@ pub fn pinning(worker: usize, nodes: u16) -> Pinning {
     }
 }
 
-/// Executes operations until the channel `jobs` closes. `own` is the client of this worker.
+/// Executes operations until the channel `jobs` closes. `own` is the client of this worker, unless all its jobs name their node.
 pub async fn run(
     worker: usize,
     pinning: Pinning,
-    (mut own, readers): (Box<dyn Client>, Arc<Readers>),
+    (mut own, readers): (Option<Box<dyn Client>>, Arc<Readers>),
     cluster: Arc<Cluster>,
     timeout: Duration,
     mut jobs: mpsc::UnboundedReceiver<Job>,
@@ -95,7 +95,10 @@ pub async fn run(
                 .prepare()
                 .await;
         }
-        let client = borrowed.as_mut().unwrap_or(&mut own);
+        let client = borrowed
+            .as_mut()
+            .or(own.as_mut())
+            .expect("a worker without a client gets only jobs that name their node");
         debug!("worker {worker} request to {}: {:?}", client.node(), job.op);
         let recorded = cluster
             .recording()

@@ -11,6 +11,8 @@ use stdx::sync::lock;
 
 /// Most reads that a fault leaves open at one node. Each node has so many clients that do only ordered reads.
 pub const READERS_PER_NODE: usize = 3;
+/// Number of workers that do only those ordered writes for which no other worker is free.
+pub const SPARE_WRITERS: u32 = 12;
 
 /// Result of an ordered operation. The error is the one in the history.
 pub type Answer = Result<(), String>;

@@ -20,7 +20,7 @@ use crate::run::readers::Readers;
 use crate::run::stop::Stoppable;
 use crate::run::worker::{self, Done, Job};
 use cluster::deployment::Pinning;
-use cluster::health::orders::READERS_PER_NODE;
+use cluster::health::orders::{READERS_PER_NODE, SPARE_WRITERS};
 use console::exit::{self, Error};
 use nemesis::Note;
 use records::node::NodeId;
@@ -290,7 +290,7 @@ impl Clients {
     }
 }
 
-/// Returns the job channel of each worker, and the way in which it chooses nodes. The workers for the reads of sequences come last.
+/// Returns the job channel of each worker, and the way in which it chooses nodes. The workers for the orders of sequences come last.
 async fn start_workers(
     testbed: Testbed<'_>,
     runtime: &Handle,
@@ -305,8 +305,8 @@ async fn start_workers(
 
     let usual = (0..plan.stimulus.concurrency).map(|number| worker::pinning(number, nodes));
     let mut pinnings = Vec::from_iter(usual);
-    if plan.stimulus.plays_sequences() && matches!(plan.ordered_operations(), Ok(Ordered::Keys(_)))
-    {
+    let has_orders = plan.stimulus.plays_sequences();
+    if has_orders && matches!(plan.ordered_operations(), Ok(Ordered::Keys(_))) {
         let of_nodes = (1..=nodes).map(|node| Pinning::Pinned(NodeId(node)));
         pinnings.extend(of_nodes.flat_map(|pinning| [pinning; READERS_PER_NODE]));
     }
@@ -314,12 +314,17 @@ async fn start_workers(
     let mut clients = Vec::new();
     for pinning in pinnings {
         let _within = runtime.enter();
-        clients.push((pinning, cluster.deployment().client(pinning, timeout)));
+        clients.push((pinning, Some(cluster.deployment().client(pinning, timeout))));
     }
 
     // All clients prepare themselves already. This only waits for the last one.
-    for (_, client) in &mut clients {
+    for client in clients.iter_mut().flat_map(|(_, client)| client) {
         client.prepare().await;
+    }
+
+    // Most sequences never need these workers, so they start a client only for their first write.
+    if has_orders {
+        clients.extend((0..SPARE_WRITERS).map(|_| (Pinning::FollowsLeader(NodeId(1)), None)));
     }
 
     let readers = Arc::new(Readers::default());

@@ -21,14 +21,13 @@ use super::cast::Cast;
 use super::clients::Clients;
 use crate::faults::prelude::*;
 use crate::faults::stage::Stage;
+use cluster::health::orders;
 
 /// Time for which a step waits for a node that reaches no majority, in failovers. The request must arrive before the
 /// node notices the fault.
 const BRIEFLY: f64 = 0.05;
 /// Lower limit of that time.
 const AT_LEAST: Duration = Duration::from_millis(10);
-/// Number of writes at a node that is cut off which a given step must send. Any further writes only keep that node busy.
-const FLOOD: u32 = 12;
 /// Time for which a step waits for a node that should answer, in failovers.
 const PATIENTLY: f64 = 2.0;
 /// Time in which a watch learns the sizes of heartbeats, in failovers.
@@ -314,7 +313,7 @@ impl<'a> Player<'a> {
                 "only {sent} of {count} writes were sent to {node}, because all clients were waiting"
             );
 
-            if sent < count.min(FLOOD) && self.is_given {
+            if sent < count.min(orders::SPARE_WRITERS) && self.is_given {
                 self.note_gap(format!("{lack}: raise --concurrency"));
             }
             if sent < count {
