@@ -221,10 +221,9 @@ jobs:
           pattern: part-*
           path: parts
       # Each artifact gets a directory of its own, unless it is the only one.
-      - run: >-
-          if [ -f parts/campaign.jsonl ]; then parts=(parts); else parts=(parts/*); fi;
-          ordeal merge "${parts[@]}" --out last
-          --github --junit junit.xml --unknown-is ok --artifacts artifacts
+      - run: |
+          if [ -f parts/campaign.jsonl ]; then parts=(parts); else parts=(parts/*); fi
+          ordeal merge "${parts[@]}" --out last --github --junit junit.xml --unknown-is ok --artifacts artifacts
       - uses: actions/cache/save@v6
         if: always()
         with:

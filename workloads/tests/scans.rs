@@ -200,7 +200,8 @@ fn judge(workload: &dyn Workload, history: &History, scans: ScanView) -> Verdict
 fn scans_are_invalid_iff_no_order_explains_them() {
     let mut seen = BTreeMap::new();
 
-    for seed in 0..crate::size(3000, 100_000) {
+    // Only one history in a thousand has a torn scan and nothing worse.
+    for seed in 0..crate::size(12_000, 100_000) {
         let history = random_history(seed, false);
         let events = Vec::from_iter(history.events());
         let has_keys_right = KEYS.iter().all(|key| oracle(&history, &[key]));

@@ -223,13 +223,15 @@ pub fn sentence(account: &Account) -> String {
 fn of_loss(detection: &Detection, write: &Operation) -> String {
     let unnamed_key = key(detection).filter(|key| !write.words.contains(key));
     let missing = match &detection.wrong {
-        // The reply to a write has no value, but its revision or its condition shows the state.
-        Some(later) if later.outcome == Outcome::Acknowledged => format!(
-            "{} lacked that write when it acknowledged \"{}\" at {}",
-            words::node(later),
-            clipped(&later.words, LONGEST_OPERATION),
-            moment(words::end_ns(later))
-        ),
+        // A reply without a value shows the state only by its revision or its condition.
+        Some(later) if later.outcome == Outcome::Acknowledged && !later.words.contains('→') => {
+            format!(
+                "{} lacked that write when it acknowledged \"{}\" at {}",
+                words::node(later),
+                clipped(&later.words, LONGEST_OPERATION),
+                moment(words::end_ns(later))
+            )
+        }
         Some(read) => format!(
             "the reply of {} at {} lacks it",
             words::node(read),

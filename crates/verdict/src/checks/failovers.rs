@@ -297,10 +297,10 @@ mod tests {
 
     #[test]
     fn a_change_after_the_recovery_has_no_margin_before_it() {
-        let nodes = ["111ffff1", "ffff222f"];
+        let nodes = ["111fffff1", "ffff222ff"];
         assert_eq!(
             failovers_until(50, &nodes, &[[46, 48]]),
-            [(15, 45), (50, 75)]
+            [(15, 45), (50, 85)]
         );
     }
 
