@@ -92,6 +92,13 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
             promise: "conflicts = \"any-winner\"".into(),
         });
     }
+    // A model that the command line names judges the reads of transactions without any exception.
+    let is_transactional = input
+        .workload
+        .is_some_and(|workload| workload.verbs().starts_with(&["txn"]));
+    if is_transactional && run.plan.contract.consistency_model.is_some() {
+        allowed.retain(|one| !one.promise.starts_with("stale_reads"));
+    }
     allowed.retain(|one| one.count > 0);
     name_sessions(&mut allowed, &run.plan.contract.promises);
     let clauses = allowed.chunk_by(|a, b| a.promise == b.promise).map(|same| {
