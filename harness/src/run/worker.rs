@@ -164,8 +164,8 @@ pub async fn run(
                 ending,
                 answered_by,
                 ends_session,
-                next_node: own.node(),
-                next_reader: own.reader(),
+                next_node: own.as_ref().map_or(pinning.first(), |own| own.node()),
+                next_reader: own.as_ref().map_or(pinning.first(), |own| own.reader()),
             })
             .is_err()
         {
