@@ -41,6 +41,11 @@ pub use stimulus::{
 };
 pub use target::Target;
 
+/// The consistency model that demands linearizable reads of single keys, whatever the database promises.
+pub const LINEARIZABLE_MODEL: &str = "strict-serializable";
+/// The consistency model that demands sequentially consistent reads of single keys.
+pub const SEQUENTIAL_MODEL: &str = "strong-session-serializable";
+
 /// The usual interval between two requests for the status of a node.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
@@ -308,15 +313,28 @@ impl Plan {
     /// Returns the promises that count in this run: none with `--strict`.
     pub fn promised(&self) -> Promises {
         if self.contract.strict {
-            self.contract.promises.demands()
-        } else {
-            self.contract.promises.with_implied()
+            return self.contract.promises.demands();
         }
+
+        let mut promised = self.contract.promises.with_implied();
+        if self.contract.consistency_model.as_deref() == Some(LINEARIZABLE_MODEL) {
+            promised.stale_reads = promises::When::Never;
+            promised.reads = promises::Reads::Linearizable;
+        }
+        promised
     }
 
     /// Returns what the check `sessions` demands. `None` with `--strict`, which demands more.
     pub fn sessions(&self) -> Option<workloads::sessions::Sessions> {
-        let sessions = self.contract.promises.of_sessions();
+        let mut promises = self.contract.promises.clone();
+        // The check of transactions tests that model itself.
+        let has_single_keys = workloads::find(&self.stimulus.workload)
+            .is_some_and(|workload| !workload.verbs().starts_with(&["txn"]));
+        if has_single_keys && self.contract.consistency_model.as_deref() == Some(SEQUENTIAL_MODEL) {
+            promises.reads = promises::Reads::Sequential;
+        }
+
+        let sessions = promises.of_sessions();
         sessions.filter(|_| !self.contract.strict)
     }
 

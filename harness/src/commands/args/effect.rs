@@ -244,7 +244,18 @@ fn of_system(args: &RunArgs, plan: &Plan, system: &dyn Database, in_all_modes: b
         let why = "bugs are planted in a build of Ordeal's own, not in --binary";
         add("bug", why.into(), true);
     }
-    if !["append", "wr", "phantom", "mix"].contains(&plan.stimulus.workload.as_str()) {
+    let model = plan
+        .contract
+        .consistency_model
+        .as_deref()
+        .unwrap_or_default();
+    if !["append", "wr", "phantom", "mix"].contains(&plan.stimulus.workload.as_str())
+        && ![
+            records::plan::LINEARIZABLE_MODEL,
+            records::plan::SEQUENTIAL_MODEL,
+        ]
+        .contains(&model)
+    {
         let why = format!("{} has no isolation level to check", plan.stimulus.workload);
         add("consistency-model", why, false);
     }
