@@ -153,7 +153,7 @@ impl<'a> Words<'a> {
                 let clause = self.clause(read);
                 self.cited.push(write);
                 format!(
-                    "{clause}, where {first} had {} {}",
+                    "{clause}, where {first} {} {}",
                     self.wrote(),
                     self.written(write)
                 )

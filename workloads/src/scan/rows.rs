@@ -27,7 +27,8 @@ pub(crate) fn disorder(checker: &str, history: &History) -> Option<Verdict> {
             scans(history, operation).find_map(|scan| Some((number, scan, scan.misplaced_key()?)))
         })?;
 
-    let explanation = format!("the scan from {from} to {to} has {key} in a wrong place.");
+    let explanation =
+        format!("the scan from {from} up to, but without, {to} has {key} in a wrong place.");
     let proof = vec![Involved::new(history, number, true)];
     Some(Verdict {
         checker: checker.into(),

@@ -136,3 +136,21 @@ pub(super) fn count(input: &Input<'_>) -> Option<Output> {
     }
     Some(Output::passed(clauses.join("; ")))
 }
+
+#[test]
+fn a_named_model_takes_back_the_promise_of_stale_reads() {
+    use records::plan::{LINEARIZABLE_MODEL, SEQUENTIAL_MODEL};
+
+    let mut plan = crate::fixture::valid().plan;
+    plan.contract.promises.stale_reads = When::Always;
+    assert!(plan.sessions().is_none());
+
+    plan.contract.consistency_model = Some(SEQUENTIAL_MODEL.into());
+    assert!(
+        plan.sessions()
+            .is_some_and(|sessions| sessions.is_sequential)
+    );
+
+    plan.contract.consistency_model = Some(LINEARIZABLE_MODEL.into());
+    assert_eq!(plan.promised().stale_reads, When::Never);
+}

@@ -34,7 +34,7 @@ pub struct LoadArgs {
     /// or serializable [default: the database's own default; serializable for the workload bank].
     #[arg(long, value_name = "LEVEL", hide_short_help = true)]
     pub isolation: Option<String>,
-    /// Check transactions against this consistency model, from read-uncommitted to strict-serializable
+    /// Check against this consistency model, whatever the promises say, from read-uncommitted to strict-serializable
     /// [default: what the database documents for its isolation level].
     #[arg(long, value_name = "MODEL", value_parser = model, hide_short_help = true)]
     pub consistency_model: Option<Model>,
