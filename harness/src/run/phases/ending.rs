@@ -131,6 +131,7 @@ impl PhaseRecords {
             },
             reads_every_key: reads.is_some(),
             sends_false_conditions: reads.is_some(),
+            leaves_quiet_periods: true,
             compares_replicas: reads.is_some_and(|reads| reads.compares_replicas),
             reads_cut_short: reads.is_some_and(|reads| reads.is_cut_short),
             drain: reads.and_then(|reads| reads.drain),

@@ -140,6 +140,8 @@ fn unpack(sample: &Sample) -> Unpacked {
     if let Some(version) = &sample.version {
         raw.ending["environment"] = json!([["build under test", version]]);
     }
+    // Runs of earlier releases are judged as new runs.
+    raw.ending["leaves_quiet_periods"] = json!(true);
     write_json(&directory.path().join(records::PLAN), &raw.plan);
     write_json(&directory.path().join(records::ENDING), &raw.ending);
 

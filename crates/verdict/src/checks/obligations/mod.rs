@@ -103,7 +103,12 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     answers.extend(commands::answers(input));
     answers.extend(load::of_entry_point(input));
     answers.extend(load::met_faults(input));
-    if run.plan.has_clients() && run.plan.promised().depend_on_failovers() {
+    // A stored run of an earlier release keeps its verdict.
+    let owes_quiet = run
+        .ending
+        .as_ref()
+        .is_none_or(|ending| ending.leaves_quiet_periods);
+    if owes_quiet && run.plan.has_clients() && run.plan.promised().depend_on_failovers() {
         answers.push(kinds::outside_failovers(&run.history, input.allowances));
     }
     answers
