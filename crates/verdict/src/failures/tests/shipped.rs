@@ -300,6 +300,7 @@ const BUGS: &[Bug] = &[
     bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Explained(
         Class::Anomaly, "stale read", "Process 2 read 26 from n2. But: Process 1 wrote no value through n1"))
         .with(LostQuorum),
+    bug("minio", ["2025.1.20", "2026.1.1"], "kill", Shows::Symptom(Class::Anomaly, "scan", "key scanned twice")),
 
     bug("mongodb-sharded", ["8.3.7", "9.0.0"], "clock-skew",
         Shows::Symptom(Class::NoRecovery, "recovery", "no node could read 2 keys any more"))
