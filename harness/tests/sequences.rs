@@ -16,7 +16,7 @@ fn node_system() -> String {
 
 #[test]
 fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
-    let steps = schedule("write at A\ncut A # the others go on\nwait for service");
+    let steps = schedule("cut A # the others go on\nwait for service");
     let system = node_system();
     let local = system.replace("[client]", "[client]\nsettings.reads = 'stale'");
     let files = [
@@ -29,8 +29,8 @@ fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
 
     run(directory.path(), &flags("right.toml")).expect(0, &["played: 1 sequence"]);
 
-    run(directory.path(), &flags("local.toml")).expect(1, &["2. Cut off A."]);
-    assert!(read(directory.path(), "report.html").contains("Cut off A."));
+    run(directory.path(), &flags("local.toml")).expect(1, &["1. Cut off leader A."]);
+    assert!(read(directory.path(), "report.html").contains("Cut off leader A."));
 }
 
 #[test]

@@ -79,7 +79,7 @@ pub struct RunEnd {
     /// True if a load with conditions has sent some false ones on purpose.
     #[serde(default)]
     pub sends_false_conditions: bool,
-    /// True if the run was to leave quiet periods for a promise with `at-failover`. Earlier releases left none.
+    /// True if the run was to leave quiet periods for a promise with `at-failover`.
     #[serde(default)]
     pub leaves_quiet_periods: bool,
     /// `None` unless clients drained a queue.

@@ -103,7 +103,7 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     answers.extend(commands::answers(input));
     answers.extend(load::of_entry_point(input));
     answers.extend(load::met_faults(input));
-    // A stored run of an earlier release keeps its verdict.
+    // Only a run that was to leave quiet periods owes operations outside the failover windows.
     let owes_quiet = run
         .ending
         .as_ref()
