@@ -100,6 +100,21 @@ pub struct Frame {
     pub intact: bool,
 }
 
+impl Frame {
+    /// The kind of a write whose protocol Ordeal does not know.
+    pub const OPAQUE: u8 = 0;
+
+    /// Describes such a write. Only its size is known.
+    pub fn opaque(bytes: usize) -> Frame {
+        Frame {
+            kind: Frame::OPAQUE,
+            term: 0,
+            bytes: bytes as u64,
+            intact: true,
+        }
+    }
+}
+
 /// A frame that a link passed on or dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FrameRecord {

@@ -46,6 +46,11 @@ impl LinkControl<'_> {
         self.0.links.watch_messages(is_wanted)
     }
 
+    /// Records the messages between nodes from now on, also where the links are packets.
+    pub fn record_messages(self) {
+        self.0.links.record_messages();
+    }
+
     /// Returns the sum of all traffic on these links since the run began.
     pub fn crossed(self, links: &[(NodeId, NodeId)]) -> Counters {
         let snapshot = self.0.links.counters();

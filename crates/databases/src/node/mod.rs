@@ -42,6 +42,7 @@ use records::plan::replication::Replication;
 use records::plan::{CrashModel, Plan};
 use records::run::evidence;
 use records::run::observation::{FollowerStatus, NodeStatus};
+use records::run::replica::{Configuration, Replica};
 use records::run::role::NodeRole;
 use records::run::run_end::AppliedLog;
 use stdx::sync::lock;
@@ -418,6 +419,8 @@ struct StatusBody {
     clock_ms: Option<f64>,
     #[serde(default)]
     followers: Vec<FollowerBody>,
+    content: Option<String>,
+    membership: Option<Configuration>,
 }
 
 #[derive(Deserialize)]
@@ -451,7 +454,12 @@ impl From<StatusBody> for NodeStatus {
             clock_offset_ms: body.clock_ms.map(|theirs| theirs - now),
             disk_full: body.disk_full,
             followers: body.followers.into_iter().map(follower).collect(),
-            replica: None,
+            replica: Some(Box::new(Replica {
+                digest: body.content,
+                // A node that waits to be added knows no configuration yet.
+                members: body.membership.filter(|members| !members.voters.is_empty()),
+                ..Replica::default()
+            })),
         }
     }
 }

@@ -1,9 +1,12 @@
-//! Messages between nodes, as the proxies saw them (`messages.jsonl`). The report draws them.
+//! Messages between nodes, as the links saw them (`messages.jsonl`).
+//!
+//! Ordeal parses only the protocol of the built-in store. For any other database a message is one write on a connection,
+//! and has neither a type nor a term.
 
 use std::path::{Path, PathBuf};
 use std::time::Instant;
 
-use sandbox_types::links::{FrameRecord, LinkId};
+use sandbox_types::links::{Frame, FrameRecord, LinkId};
 
 use crate::built_in::frames::kind_name;
 use serde::{Deserialize, Serialize};
@@ -32,6 +35,17 @@ pub struct Message {
     pub late_us: u64,
 }
 
+impl Message {
+    /// Returns the name of its type. `None` if Ordeal has not parsed the message.
+    pub fn kind_name(&self) -> Option<String> {
+        self.is_parsed().then(|| kind_name(self.kind))
+    }
+
+    fn is_parsed(&self) -> bool {
+        self.kind != Frame::OPAQUE
+    }
+}
+
 /// Messages that crossed one directed link since the previous line, a line of `messages.jsonl`.
 ///
 /// The messages are stored in columns, so that each takes only about ten characters.
@@ -45,7 +59,7 @@ pub struct Batch {
     /// message before it.
     pub t: Vec<u64>,
     /// Types as numbers, such as 6 for append and 8 for heartbeat. `node/README.md` lists
-    /// them.
+    /// them. 0 for a message that Ordeal has not parsed.
     pub kind: Vec<u8>,
     /// Terms. The first is the term itself, each other the difference from the message before it.
     pub term: Vec<i64>,
@@ -140,7 +154,7 @@ impl Batch {
 /// that the report shows.
 #[derive(Debug, Default)]
 pub struct Messages {
-    /// Number of recorded messages. 0 if the run's version of Ordeal did not record them.
+    /// Number of parsed messages. 0 if the run's version of Ordeal did not record them.
     pub count: usize,
     /// Number of messages that the proxies dropped.
     pub dropped: u64,
@@ -190,17 +204,28 @@ impl Messages {
     }
 
     fn add(&mut self, message: &Message) {
+        if !message.is_parsed() {
+            return;
+        }
         self.count += 1;
         self.dropped += u64::from(message.dropped);
         self.late += u64::from(message.late_us > 0);
     }
 
-    /// Returns the messages at the times, in microseconds, for which `wanted` is true. They are in the
+    /// Returns the parsed messages at the times, in microseconds, for which `wanted` is true. They are in the
     /// order of time.
     pub fn at(&self, wanted: impl Fn(u64) -> bool) -> Vec<Message> {
+        if self.count == 0 {
+            return Vec::new();
+        }
+        self.matching(|message| message.is_parsed() && wanted(message.at_us))
+    }
+
+    /// Returns all messages for which `wanted` is true, in the order of time.
+    pub fn matching(&self, wanted: impl Fn(&Message) -> bool) -> Vec<Message> {
         let mut found: Vec<Message> = Vec::new();
         let mut take = |all: &[Message]| {
-            found.extend(all.iter().filter(|message| wanted(message.at_us)));
+            found.extend(all.iter().filter(|message| wanted(message)));
         };
         match &self.source {
             Source::Made(all) => take(all),
@@ -224,7 +249,6 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use sandbox_types::links::Frame;
 
     #[test]
     fn what_was_seen_comes_back_in_the_order_of_time() {

@@ -282,7 +282,7 @@ pub struct NodeStatus {
     pub disk_full: bool,
     /// Replication progress of each follower. Only a leader reports it.
     pub followers: Vec<FollowerStatus>,
-    /// `None` unless the database promises invariants.
+    /// `None` unless the database promises invariants, or reports a digest or its members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replica: Option<Box<Replica>>,
 }

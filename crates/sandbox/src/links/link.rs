@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::SeqCst;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::time::Duration;
 
@@ -37,6 +39,8 @@ pub(super) struct Link {
     /// The kernel's way for packets while the link is healthy, if there is one.
     pub(super) shortcut: OnceLock<Shortcut>,
     watcher: Mutex<Option<Arc<Watcher>>>,
+    /// True if the switch records the packets of this link.
+    is_recorded: AtomicBool,
 }
 
 impl Link {
@@ -48,7 +52,20 @@ impl Link {
             ledger: LinkStats::new(),
             shortcut: OnceLock::new(),
             watcher: Mutex::default(),
+            is_recorded: AtomicBool::new(false),
         }
+    }
+
+    /// Leads all further packets through the switch, which records them.
+    pub(super) fn record_packets(&self) {
+        self.is_recorded.store(true, SeqCst);
+        if let Some(shortcut) = self.shortcut.get() {
+            shortcut.close();
+        }
+    }
+
+    pub(super) fn is_recorded(&self) -> bool {
+        self.is_recorded.load(SeqCst)
     }
 
     /// Shows all further writes to a watcher, or to none.
@@ -62,7 +79,7 @@ impl Link {
     }
 
     pub(super) fn is_watched(&self) -> bool {
-        lock(&self.watcher).is_some()
+        self.is_recorded() || lock(&self.watcher).is_some()
     }
 
     /// Shows a write to the watcher, which may change the rule.

@@ -213,6 +213,16 @@ impl Links {
         ))
     }
 
+    /// Records the messages between nodes from now on. Proxies always do so, but the kernel forwards the packets of a
+    /// healthy link unseen, which is much cheaper under load.
+    pub fn record_messages(&self) {
+        for (id, (_, line)) in &self.lines {
+            if id.from != 0 && id.to != 0 {
+                line.record_packets();
+            }
+        }
+    }
+
     /// Removes the rules of all owners from all links.
     pub fn heal_all(&self) {
         for (_, line) in self.lines.values() {

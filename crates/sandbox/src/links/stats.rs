@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 pub use sandbox_types::links::FrameRecord;
 
 use crate::links::counters::{Counters, Traffic};
-use crate::links::frame::{Frames, Piece};
+use crate::links::frame::{Frame, Frames, Piece};
 use crate::util::sync::lock;
 
 /// Number of frames in the ring buffer.
@@ -57,20 +57,21 @@ impl LinkStats {
         while let Some(piece) = frames.take(bytes) {
             let (Piece::Part(taken) | Piece::Last(taken, _) | Piece::Opaque(taken)) = piece;
             bytes = &bytes[taken..];
-            if let Piece::Last(_, frame) = piece {
-                pages.traffic(fate).add_frame(&frame);
-                pages.counters.damaged += u64::from(!frame.intact);
-                pages.remember(FrameRecord {
-                    at,
-                    frame,
-                    passed: fate != Fate::Dropped,
-                    late: match fate {
-                        Fate::Late(late) => late,
-                        Fate::Passed | Fate::Dropped => Duration::ZERO,
-                    },
-                });
+            match piece {
+                Piece::Part(_) => {}
+                Piece::Opaque(_) => pages.remember(Frame::opaque(taken), fate, at),
+                Piece::Last(_, frame) => {
+                    pages.traffic(fate).add_frame(&frame);
+                    pages.counters.damaged += u64::from(!frame.intact);
+                    pages.remember(frame, fate, at);
+                }
             }
         }
+    }
+
+    /// Records the payload of a packet, whose bytes the switch counts by itself.
+    pub(super) fn remember_packet(&self, bytes: usize, fate: Fate, at: Instant) {
+        self.lock().remember(Frame::opaque(bytes), fate, at);
     }
 
     /// Changes the counters under the lock.
@@ -116,7 +117,17 @@ impl Pages {
         }
     }
 
-    fn remember(&mut self, seen: FrameRecord) {
+    fn remember(&mut self, frame: Frame, fate: Fate, at: Instant) {
+        let seen = FrameRecord {
+            at,
+            frame,
+            passed: fate != Fate::Dropped,
+            late: match fate {
+                Fate::Late(late) => late,
+                Fate::Passed | Fate::Dropped => Duration::ZERO,
+            },
+        };
+
         self.remembered += 1;
         if self.ring.len() < REMEMBERED {
             self.ring.push(seen);
@@ -160,6 +171,17 @@ mod tests {
         let reported: Vec<_> = seen.iter().map(|seen| (seen.passed, seen.late)).collect();
         assert_eq!(reported, [(true, late), (true, Duration::ZERO)]);
         assert_eq!(ledger.counters().passed.frames, 2);
+    }
+
+    #[test]
+    fn each_write_of_an_unknown_protocol_is_remembered_with_its_size() {
+        let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        ledger.book(&mut frames, b"PING", Fate::Passed, Instant::now());
+        ledger.book(&mut frames, b"SET k 1", Fate::Dropped, Instant::now());
+
+        let seen = Vec::from_iter(ledger.recent().iter().map(|seen| (seen.frame, seen.passed)));
+        assert_eq!(seen, [(Frame::opaque(4), true), (Frame::opaque(7), false)]);
+        assert_eq!(ledger.counters().passed.frames, 0);
     }
 
     #[test]

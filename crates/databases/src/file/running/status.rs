@@ -137,8 +137,11 @@ impl Cluster {
         if let Some(leader) = id.as_deref().or(status.leader.as_deref()).and_then(name_of) {
             status.leader = Some(leader);
         }
-        if !self.commands.config.promises.invariants.is_empty() {
-            let replica = replica::read(answer, |word| name_of(&word).unwrap_or(word));
+
+        // Reports show digests and members even if no invariant needs them.
+        let replica = replica::read(answer, |word| name_of(&word).unwrap_or(word));
+        let is_shown = replica.digest.is_some() || replica.members.is_some();
+        if is_shown || !self.commands.config.promises.invariants.is_empty() {
             status.replica = Some(Box::new(replica));
         }
         status

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
 use std::time::Instant;
 
+use cluster::deployment::Reports;
 use cluster::deployment::actions::{
     DEMOTE_MEMBER, OF_MEMBERS, REMOVE_MEMBER, SET_VOTERS, Scope, TRANSFER_LEADER,
 };
@@ -30,6 +31,8 @@ const BRIEFLY: f64 = 0.05;
 const AT_LEAST: Duration = Duration::from_millis(10);
 /// Time for which a step waits for a node that should answer, in failovers.
 const PATIENTLY: f64 = 2.0;
+/// Time between two looks at the statuses after a step.
+const LOOK_FOR_STATUSES: Duration = Duration::from_millis(1);
 /// Time in which a watch learns the sizes of heartbeats, in failovers.
 const BASELINE: f64 = 0.4;
 /// Time for which a whole cluster may refuse a change of members. etcd demands that its members have been connected for
@@ -151,6 +154,7 @@ pub(super) async fn play<'a>(
 
 impl<'a> Player<'a> {
     async fn play_with_ending(&mut self, steps: &'a [Step]) -> Result<(), String> {
+        self.stage.cluster.links().record_messages();
         if !self.agrees(self.began, Duration::ZERO).await {
             lock(self.played).skipped = true;
             self.note_gap("the cluster was not ready for the sequence".into());
@@ -514,6 +518,25 @@ impl<'a> Player<'a> {
 
         let deadline = Instant::now() + self.briefly();
         self.clients.read_newest(&nodes, deadline).await;
+        self.refresh_statuses().await;
+    }
+
+    /// Waits briefly for a new status of each node that is up. Most steps are shorter than the time between two regular
+    /// statuses, and a report shows the state after each step.
+    async fn refresh_statuses(&self) {
+        let cluster = self.stage.cluster;
+        let mut nodes = self.stage.nodes.clone();
+        nodes.retain(|node| {
+            cluster.processes().is_up(*node) && cluster.reports_of(*node) != Reports::Nothing
+        });
+
+        let asked = Instant::now();
+        cluster.members().ask_now();
+        while cluster.members().statuses_among(&nodes, asked).len() < nodes.len()
+            && asked.elapsed() < self.briefly()
+        {
+            tokio::time::sleep(LOOK_FOR_STATUSES).await;
+        }
     }
 
     /// Returns the time until which a step waits for a request that needs these nodes.

@@ -44,6 +44,7 @@ use crate::links::packets::queue::{Parcel, Queue};
 use crate::links::packets::shortcut::Lane;
 use crate::links::packets::veth::Wire;
 use crate::links::rule::Rule;
+use crate::links::stats::Fate;
 use crate::links::{LinkId, impairment};
 
 pub use crate::isolation::namespaces::within;
@@ -286,7 +287,8 @@ impl Carrier {
     /// network.
     fn reopen(&mut self) -> bool {
         let mut all = true;
-        for (id, line) in &self.lines {
+        // The shortcut of a recorded link never opens again, so the switch need not wake up for it.
+        for (id, line) in self.lines.iter().filter(|(_, line)| !line.is_recorded()) {
             let healthy = || {
                 self.queue.is_idle(*id) && *line.rule.borrow() == Rule::Pass && !line.is_watched()
             };
@@ -357,10 +359,18 @@ impl Carrier {
             return veth::send(&self.wires[parcel.wire], &parcel.frame);
         };
         parcel.link = Some(link);
-        if let Some(write) = packet::write(&parcel.frame[OFFLOAD..]) {
+        let write = packet::write(&parcel.frame[OFFLOAD..]);
+        if let Some(write) = write {
             line.saw(write);
         }
         let rule = line.rule.borrow().clone();
+        if let Some(write) = write.filter(|_| line.is_recorded()) {
+            let fate = match rule {
+                Rule::Drop | Rule::HalfOpen | Rule::Reset => Fate::Dropped,
+                _ => Fate::Passed,
+            };
+            line.ledger.remember_packet(write.bytes, fate, parcel.came);
+        }
         if rule != Rule::Reset {
             self.reset.remove(&link);
         }
