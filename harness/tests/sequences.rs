@@ -29,8 +29,15 @@ fn a_leader_that_is_cut_off_serves_a_stale_read_only_if_reads_are_local() {
 
     run(directory.path(), &flags("right.toml")).expect(0, &["played: 1 sequence"]);
 
-    run(directory.path(), &flags("local.toml")).expect(1, &["1. Cut off leader A."]);
-    assert!(read(directory.path(), "report.html").contains("Cut off leader A."));
+    let marked = "first wrong: after step 2 (wait for service), the value read at n";
+    run(directory.path(), &flags("local.toml")).expect(1, &["  1  cut n", marked]);
+
+    let page = read(directory.path(), "report.html");
+    assert!(page.contains("Cut off leader n") && !page.contains("leader A"));
+    assert!(
+        page.contains("<b>n1 → n") || page.contains("<b>n2 → n"),
+        "no message"
+    );
 }
 
 #[test]

@@ -7,7 +7,7 @@ use maud::{Html, html};
 use sandbox_types::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
 use serde_json::{Value, json};
 
-use crate::html::Table;
+use crate::document::{self, Block, Mark, Style, Table};
 use console::counts::{count, counted};
 use console::markdown;
 use records::faults;
@@ -78,21 +78,12 @@ pub fn sentences(finding: &Finding) -> Vec<String> {
 /// Returns all that [`short_text`] leaves out, with the calls, as lines for the terminal.
 pub fn lines(finding: &Finding) -> Vec<String> {
     let said = Statements::of(finding, TERMINAL);
-    let width = said
-        .calls
-        .iter()
-        .map(|[_, call, _]| call.chars().count())
-        .max();
-    let width = width.unwrap_or_default();
+    let calls = document::lines(&[said.table()]);
 
-    let calls = said.calls.iter().map(|[time, call, stack]| {
-        let line = format!("  {time:>10}  {call:width$}  {stack}");
-        line.trim_end().replace('`', "")
-    });
     [
         said.shown,
         said.observed,
-        calls.collect(),
+        calls,
         said.proof,
         said.gaps,
         said.so_far,
@@ -121,13 +112,7 @@ pub(super) fn markdown(finding: &Finding) -> String {
     let paragraph =
         |sentences: &[String]| (!sentences.is_empty()).then(|| sentences.join(" ") + "\n");
 
-    let rows: String = said
-        .calls
-        .iter()
-        .map(|row| format!("| {} |\n", row.join(" | ")))
-        .collect();
-    let calls = (!rows.is_empty())
-        .then(|| format!("| before the kill | call | made by |\n|--:|---|---|\n{rows}"));
+    let calls = Some(document::markdown(&[said.table()])).filter(|table| !table.is_empty());
 
     let paragraphs = [
         paragraph(&said.shown),
@@ -149,19 +134,12 @@ pub fn html(finding: &Finding) -> Html {
     let said = Statements::of(finding, HTML);
     let paragraph = |sentences: &[String]| html! { @if !sentences.is_empty() { p { (Html::from_already_escaped(sentences.join(" "))) } } };
 
-    let mut calls = Table::new("The last calls", &["#Before the kill", "Call", "Made by"]);
-    for [time, call, stack] in &said.calls {
-        calls.push(&[
-            time,
-            &Html::from_already_escaped(call.clone()),
-            &Html::from_already_escaped(stack.clone()),
-        ]);
-    }
+    let calls = document::html(&[said.table()]);
 
     html! {
         (paragraph(&[said.answer, said.shown].concat()))
         (paragraph(&said.observed))
-        @if !calls.is_empty() { (calls) }
+        (calls)
         (paragraph(&said.proof))
         (paragraph(&said.gaps))
         (paragraph(&said.so_far))
@@ -205,6 +183,39 @@ pub fn json(finding: &Finding) -> Value {
     })
 }
 
+/// Returns the time of a call before the crash, the call, and its stack.
+fn row(call: &LoggedCall) -> [String; 3] {
+    let mut notes = Vec::new();
+    match (&call.bytes, call.call) {
+        (Some(bytes), DiskCall::Truncate) => {
+            notes.push(format!("to {}", counted(bytes.end, "byte")))
+        }
+        (Some(bytes), _) => notes.push(format!(
+            "bytes {} to {}",
+            count(bytes.start),
+            count(bytes.end)
+        )),
+        (None, DiskCall::Sync) if call.path == WHOLE_DISK => notes.push("the whole disk".into()),
+        (None, _) => {}
+    }
+    if call.times > 1 {
+        notes.push(format!("in {} calls", count(call.times.into())));
+    }
+    if call.outcome == Outcome::Unfinished {
+        notes.push("without effect".into());
+    }
+
+    let time = match call.outcome {
+        Outcome::Held => "never made".into(),
+        _ => format!("{:.1} ms", call.before_us as f64 / 1000.0),
+    };
+    let callers = call.stack.iter().filter(|caller| !caller.is_runtime);
+    let callers = callers.take(MOST_CALLERS).map(ToString::to_string);
+
+    notes.insert(0, call.to_string());
+    [time, notes.join(", "), Vec::from_iter(callers).join(" < ")]
+}
+
 /// A disk that lies about its syncs leaves the same calls as one that had no time for them.
 fn flaw(finding: &Finding, cause: &RootCause<'_>) -> Flaw {
     let acted = &finding.example().circumstances.faults;
@@ -221,6 +232,17 @@ fn flaw(finding: &Finding, cause: &RootCause<'_>) -> Flaw {
 }
 
 impl Statements {
+    fn table(&self) -> Block {
+        let columns = [
+            ("Before the kill", Style::Number),
+            ("Call", Style::Code),
+            ("Made by", Style::Code),
+        ];
+        let mut table = Table::new("The last calls", &columns);
+        table.rows = Vec::from_iter(self.calls.iter().map(|call| (Mark::Plain, call.to_vec())));
+        Block::Table(table)
+    }
+
     fn of(finding: &Finding, notation: Notation) -> Statements {
         let so_far = finding.counts_so_far();
         let mut said = Statements {
@@ -286,7 +308,7 @@ impl Statements {
                 "A further run has traced the calls, but did not fail."
             };
             self.observed = [vec![run.into()], notation.observations(crash, flaw)].concat();
-            self.calls = crash.calls.iter().map(|call| notation.row(call)).collect();
+            self.calls = crash.calls.iter().map(row).collect();
 
             if inspection.crashes > 1 {
                 let crashes = inspection.crashes;
@@ -473,46 +495,6 @@ impl Notation {
         })
     }
 
-    fn row(self, call: &LoggedCall) -> [String; 3] {
-        let mut notes = Vec::new();
-        match (&call.bytes, call.call) {
-            (Some(bytes), DiskCall::Truncate) => {
-                notes.push(format!("to {}", counted(bytes.end, "byte")))
-            }
-            (Some(bytes), _) => notes.push(format!(
-                "bytes {} to {}",
-                count(bytes.start),
-                count(bytes.end)
-            )),
-            (None, DiskCall::Sync) if call.path == WHOLE_DISK => {
-                notes.push("the whole disk".into())
-            }
-            (None, _) => {}
-        }
-        if call.times > 1 {
-            notes.push(format!("in {} calls", count(call.times.into())));
-        }
-        if call.outcome == Outcome::Unfinished {
-            notes.push("without effect".into());
-        }
-
-        let time = match call.outcome {
-            Outcome::Held => "never made".into(),
-            _ => format!("{:.1} ms", call.before_us as f64 / 1000.0),
-        };
-        let callers = call.stack.iter().filter(|caller| !caller.is_runtime);
-        let callers = callers
-            .take(MOST_CALLERS)
-            .map(|caller| (self.code)(&caller.to_string()));
-
-        notes.insert(0, (self.code)(&call.to_string()));
-        [
-            time,
-            notes.join(", "),
-            Vec::from_iter(callers).join(&(self.text)(" < ")),
-        ]
-    }
-
     fn proof(self, proof: &Proof) -> Vec<String> {
         let data = (self.code)(&format!("{PROOF}/{DATA}"));
         let script = (self.code)(&format!("sh {PROOF}/{SCRIPT}"));
@@ -677,9 +659,15 @@ mod tests {
         let crash = crash("write <b>");
 
         assert_eq!(functions(&crash, Flaw::Unknown), ["<save>"]);
-        assert_eq!(
-            HTML.row(&crash.calls[0])[1..],
-            ["<code>write &lt;b&gt;</code>", "<code>&lt;save&gt;</code>"]
+        let said = Statements {
+            calls: vec![row(&crash.calls[0])],
+            ..Statements::default()
+        };
+        let cells = "<code>write &lt;b&gt;</code></td><td><code>&lt;save&gt;</code>";
+        assert!(
+            document::html(&[said.table()])
+                .into_string()
+                .contains(cells)
         );
     }
 

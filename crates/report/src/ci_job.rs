@@ -92,7 +92,7 @@ impl CiFinding {
             let directory = out.map(|out| out.join(finding.directory()));
             let replay =
                 directory.and_then(|directory| crash_state::replay_command(copy.state, &directory));
-            crash_state = crash_state::terminal::calls(copy.state);
+            crash_state = crate::document::lines(&[crash_state::calls(copy.state)]);
             crash_state.extend(replay.map(|command| format!("replay: {command}")));
         } else if summary.fails(finding) {
             if !title.contains(&*evidence) {

@@ -17,7 +17,7 @@ const SPARE: usize = 100_000;
 const STYLE: &str = include_str!("style.css");
 
 /// Parts of the page's script, in the order in which they are joined. The script loads nothing.
-const SCRIPT: [&str; 10] = [
+const SCRIPT: [&str; 11] = [
     include_str!("script/data.js"),
     include_str!("script/view.js"),
     include_str!("script/plot.js"),
@@ -26,6 +26,7 @@ const SCRIPT: [&str; 10] = [
     include_str!("script/spacetime.js"),
     include_str!("script/details.js"),
     include_str!("script/timeline.js"),
+    include_str!("script/frames.js"),
     include_str!("script/input.js"),
     include_str!("script/main.js"),
 ];

@@ -6,7 +6,7 @@ use maud::{Html, html};
 use crate::data::Data;
 use crate::html::Table;
 use crate::small_page::frame;
-use crate::{Run, bug_report, crash_state, sections, story};
+use crate::{Run, bug_report, crash_state, document, sections, story};
 use console::counts::{count, counted};
 use records::plan::{CrashCommand, Judging};
 use records::result::account::Account;
@@ -151,7 +151,7 @@ fn failed_states(data: &Data<'_>) -> Html {
                 h2 { "Another failure" }
                 (crash_state::html::opening(copy, None))
             }
-            (crash_state::html::calls(copy.state))
+            (document::html(&[crash_state::calls(copy.state)]))
             (crash_state::html::replay(crash_state::replay_command(copy.state, &data.run.directory).as_deref()))
         }
     }

@@ -2,11 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Html, html};
-
+use crate::document::{self, Block};
 use crate::units::{count, counted};
-use console::markdown::{cell, code};
-use records::faults::sequence::{Form, Letter};
+use records::faults::sequence::Form;
 use records::result::account::{Account, PlayedSequence};
 use records::result::verdict::FaultFigures;
 use records::run::injection::Injection;
@@ -18,7 +16,7 @@ pub fn numbered(sentences: Vec<String>) -> Vec<String> {
 }
 
 /// Says what comes before the list of steps. It has no punctuation at its end.
-fn introduction(played: &PlayedSequence) -> String {
+pub(crate) fn introduction(played: &PlayedSequence) -> String {
     match played.earlier {
         0 if played.had_ended => {
             "The failure showed only after the end of these steps, so they may not be its cause"
@@ -36,78 +34,43 @@ fn introduction(played: &PlayedSequence) -> String {
     }
 }
 
-/// Returns a sentence for each step that began before the failure was certain.
-fn sentences(played: &PlayedSequence) -> Vec<String> {
-    let mut sentences = played.steps.sentences(played.has_leader);
+/// Says that the last steps cannot be the cause. `None` if all steps had begun at the failure.
+pub(crate) fn later_steps(played: &PlayedSequence) -> Option<String> {
+    let later = counted(played.later_steps, "more step");
+    (played.later_steps > 0)
+        .then(|| format!("The sequence has {later} that had not begun at the failure."))
+}
+
+/// Lists the steps that began before the failure was certain.
+fn steps(played: &PlayedSequence) -> Vec<Block> {
+    let mut sentences =
+        (played.steps).sentences_with(played.has_leader, &|_, _, role| played.node_of(role));
     sentences.truncate(sentences.len().saturating_sub(played.later_steps));
-    sentences
+    vec![
+        Block::Paragraph(introduction(played) + ":"),
+        Block::Numbered(sentences),
+    ]
 }
 
-/// Says which node each letter stood for, and what happens after the last step.
-fn remarks(played: &PlayedSequence) -> String {
-    let mut nodes = Vec::new();
-    for (letter, node) in &played.nodes {
-        let is_leader = played.has_leader && *letter == Letter::A.to_string();
-        let role = if is_leader { " (the first leader)" } else { "" };
-        nodes.push(format!("{letter} was {node}{role}"));
-    }
-
-    let ending = match played.later_steps {
-        0 => {
-            "Clients read at every node after each step, and all faults ended after the last step."
-                .into()
-        }
-        later => format!(
-            "Clients read at every node after each step. The sequence has {} that had not begun at the failure.",
-            counted(later, "more step")
-        ),
-    };
-    if nodes.is_empty() {
-        return ending;
-    }
-    format!("{}. {ending}", nodes.join(", "))
+/// Returns those steps if they have no frames, because the run has not recorded their times.
+pub(crate) fn without_frames(account: &Account) -> Vec<Block> {
+    let played = account
+        .sequence
+        .as_ref()
+        .filter(|_| account.frames.part_of.is_none());
+    played.map_or_default(steps)
 }
 
-/// Returns the lines of the terminal. Empty if the run has played no sequence.
+/// Returns the steps as sentences, which a CI system may wrap, and the first wrong state.
 pub(crate) fn lines(account: &Account) -> Vec<String> {
     let Some(played) = &account.sequence else {
         return Vec::new();
     };
-    let steps = numbered(sentences(played));
-
-    let mut lines = vec![introduction(played) + ":"];
-    lines.extend(steps.iter().map(|step| format!("  {step}")));
-    lines.push(remarks(played));
-    lines
-}
-
-/// Returns the same for a page.
-pub(crate) fn html(account: &Account) -> Html {
-    html! {
-        @if let Some(played) = &account.sequence {
-            p.prose { (introduction(played)) ":" }
-            ol.prose { @for sentence in sentences(played) { li { (sentence) } } }
-            p.note { (remarks(played)) }
-        }
-    }
-}
-
-/// Returns the same as Markdown, with the text form.
-pub(crate) fn markdown(account: &Account) -> String {
-    let Some(played) = &account.sequence else {
-        return String::new();
-    };
-    let steps = numbered(Vec::from_iter(
-        sentences(played).iter().map(|sentence| cell(sentence)),
-    ));
-
-    format!(
-        "{}:\n\n{}\n\n{} In Ordeal's notation, the steps are {}.\n",
-        introduction(played),
-        steps.join("\n"),
-        cell(&remarks(played)),
-        code(&played.steps.to_string())
-    )
+    let mut blocks = steps(played);
+    blocks.push(Block::Facts(Vec::from_iter(crate::frames::first_wrong(
+        &account.frames,
+    ))));
+    document::lines(&blocks)
 }
 
 /// Says how many sequences of which kinds some runs have played. `None` if they have played none.

@@ -8,7 +8,7 @@ use sandbox_types::disk::LOST_PAGE;
 
 use crate::account::{core, request_words, words};
 use crate::crash_state::{self, Coverage, FailedCopy};
-use crate::{Run, sequence, stacks};
+use crate::{Run, document, frames, sequence, stacks};
 use console::exit::RunVerdict;
 use console::program;
 use console::stdout::shown;
@@ -27,6 +27,13 @@ use verdict::checks::{catalogue, plain};
 const LARGE_BYTES: u64 = 150_000_000;
 /// Most failures of one check that get lines of their own.
 const MOST_FAILURES: usize = 3;
+/// Number of lines that the first failure should take, so that the whole verdict fits on a screen.
+const FAILURE_LINES: usize = 17;
+/// Most characters in such a line.
+const LINE: usize = 95;
+/// Number of frames that it gets in any case, and of its operations beside them.
+const FEWEST_FRAMES: usize = 4;
+const OPERATIONS_BESIDE_FRAMES: usize = 3;
 
 /// Prints the verdict, the result of each check, and the path of the report.
 pub fn print(run: &Run, folder: &Path) {
@@ -168,7 +175,8 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
             }
             lines.extend(in_short(run, detection));
             if first == Some(*detection) && !run.plan.runs_one_program() {
-                lines.extend(details(&accounts::of(run, detection)));
+                let used = height(&summary) + lines.iter().map(|line| height(line)).sum::<usize>();
+                lines.extend(details(&accounts::of(run, detection), used));
             }
         }
         if !copies.is_empty() && shown.len() > most {
@@ -239,8 +247,8 @@ fn heading(run: &Run, verdict: &CheckVerdict, shown: Option<&Detection>) -> (Str
 /// Returns the lines of a failed crash state. The first failure of a check has its heading beside the check's name.
 fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
     let mut lines = Vec::from(crash_state::terminal::facts(copy));
-    lines.extend(crash_state::terminal::difference(copy.state));
-    lines.extend(crash_state::terminal::calls(copy.state));
+    lines.extend(document::lines(&crash_state::difference(copy.state)));
+    lines.extend(document::lines(&[crash_state::calls(copy.state)]));
     let command = crash_state::replay_command(copy.state, folder);
     lines.extend(command.map(|command| format!("replay: {command}")));
     if is_first {
@@ -327,38 +335,53 @@ fn in_short(run: &Run, detection: &Detection) -> Vec<String> {
     lines
 }
 
-/// Returns the lines that only the first detection gets: the operations on its key, rival leaders, and what still held.
-fn details(account: &Account) -> Vec<String> {
-    let mut lines = Vec::new();
+/// Returns the number of lines that a text below a check takes on a screen of 100 columns.
+fn height(text: &str) -> usize {
+    text.chars().count().div_ceil(LINE)
+}
 
+/// Returns the lines that only the first detection gets: its operations, its frames, rival leaders, and what still held. The
+/// failure has `used` lines so far.
+fn details(account: &Account, used: usize) -> Vec<String> {
+    let mut rows = words::table(account);
+    if !account.frames.is_empty() {
+        // The frames show the faults, and the report has the other operations.
+        rows.retain(|row| matches!(row.role, Some(Role::Wrong | Role::Involved)));
+        rows.drain(..rows.len().saturating_sub(OPERATIONS_BESIDE_FRAMES));
+    }
     // The clause has said all about a single operation.
-    if account.operations.len() > 1 {
-        let rows = words::table(account);
-        let width = |cell: fn(&words::Row) -> &str| {
-            rows.iter()
-                .map(|row| cell(row).chars().count())
-                .max()
-                .unwrap_or(0)
-        };
-        let (times, nodes) = (width(|row| &row.time), width(|row| &row.node));
-
-        for row in &rows {
-            let mark = match row.role {
-                Some(Role::Wrong) => '!',
-                Some(Role::Involved) => '*',
-                _ => ' ',
-            };
-            lines.push(format!(
-                "{mark} {:>times$}  {:nodes$}  {}",
-                row.time, row.node, row.words
-            ));
-        }
+    if account.operations.len() <= 1 {
+        rows.clear();
     }
 
-    lines.extend(sequence::lines(account));
+    let mut lines = document::lines(&[words::in_columns("", rows)]);
+    let remarks = remarks(account);
+    let others = lines.iter().chain(&remarks).map(|line| height(line));
+    let room = FAILURE_LINES.saturating_sub(used + others.sum::<usize>());
+
+    let mut steps = document::lines(&sequence::without_frames(account));
+    if steps.is_empty() {
+        for most in (FEWEST_FRAMES..=room.max(FEWEST_FRAMES)).rev() {
+            steps = document::lines(&frames::in_short(account, most));
+            if steps.iter().map(|line| height(line)).sum::<usize>() <= room {
+                break;
+            }
+        }
+    }
+    lines.extend(steps);
+    lines.extend(remarks);
+    lines
+}
+
+fn remarks(account: &Account) -> Vec<String> {
+    let mut lines = Vec::new();
     lines.extend(words::logged(account));
     lines.extend(words::other_suspects(account));
-    lines.extend(request_words::lines(account));
+    lines.extend(
+        request_words::tables(account)
+            .get(..1)
+            .map_or_default(document::lines),
+    );
     let has_rivals = (account.leaders.iter().flatten()).any(|leader| leader.rival.is_some());
     if has_rivals || account.core.is_some() {
         lines.extend(words::leaders(account));

@@ -38,7 +38,7 @@ fn partitions() -> Run {
     run
 }
 
-fn assert_readable(browser: &mut Chromium, page: &Path) {
+pub(super) fn assert_readable(browser: &mut Chromium, page: &Path) {
     browser.open(&format!("file://{}", page.display()));
 
     for preparation in ["", STILL_PLOTS] {

@@ -1,6 +1,7 @@
 //! Tests of the report in a headless Chromium.
 
 mod chromium;
+mod frames;
 mod layout;
 mod others;
 mod timeline;

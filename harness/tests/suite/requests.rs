@@ -72,9 +72,7 @@ fn live_a_retry_that_meets_its_own_write_is_found_named_and_replayed() {
         suite.run(&format!("{fault}=lose-reply"), 1, &words);
 
         let page = suite.read("report.html");
-        assert!(
-            page.contains("A request that a fault hit") && page.contains("a fault hit the request")
-        );
+        assert!(page.matches("A fault hit this request of").count() >= 2);
         assert!(
             suite
                 .read("injuries.jsonl")

@@ -455,6 +455,7 @@ impl From<StatusBody> for NodeStatus {
             disk_full: body.disk_full,
             followers: body.followers.into_iter().map(follower).collect(),
             replica: Some(Box::new(Replica {
+                commit: Some(body.commit),
                 digest: body.content,
                 // A node that waits to be added knows no configuration yet.
                 members: body.membership.filter(|members| !members.voters.is_empty()),

@@ -222,7 +222,7 @@ impl Messages {
     }
 
     /// Returns all messages for which `wanted` is true, in the order of time.
-    pub fn matching(&self, wanted: impl Fn(&Message) -> bool) -> Vec<Message> {
+    pub fn matching(&self, mut wanted: impl FnMut(&Message) -> bool) -> Vec<Message> {
         let mut found: Vec<Message> = Vec::new();
         let mut take = |all: &[Message]| {
             found.extend(all.iter().filter(|message| wanted(message)));

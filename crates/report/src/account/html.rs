@@ -3,9 +3,9 @@
 use maud::{Html, ToHtml, html};
 
 use crate::account::{core, request_words, words};
-use crate::html::{Table, is_empty};
-use crate::units;
-use records::result::account::{Account, PowerLoss, Role};
+use crate::html::is_empty;
+use crate::{document, units};
+use records::result::account::Account;
 use records::result::failure::Detection;
 use records::run::calls;
 
@@ -36,21 +36,9 @@ pub fn table(account: &Account) -> Html {
         None => "The operations involved".into(),
     };
 
-    let mut table = Table::new(caption, &["Time", "Node", "What happened"]);
-    for row in words::table(account) {
-        let class = match row.role {
-            Some(Role::Wrong) => "wrong",
-            Some(Role::Involved) => "essential",
-            Some(Role::Context) => "around",
-            None => "fault",
-        };
-        table.push_with_class(class, &[&row.time, &row.node, &row.words]);
-    }
-
-    html! {
-        @if !table.is_empty() { div.account { (table) } }
-        (request_words::html(account))
-    }
+    let mut blocks = vec![words::in_columns(&caption, words::table(account))];
+    blocks.extend(request_words::tables(account));
+    document::html(&blocks)
 }
 
 /// Returns the short answers about an account, each with its question.
@@ -94,32 +82,4 @@ pub fn questions(answers: &[(&str, Html)]) -> Html {
             }
         }
     }
-}
-
-/// Returns a table of the changes that a power loss took.
-pub fn changes(loss: &PowerLoss) -> Table {
-    let more = match loss.unlisted {
-        0 => String::new(),
-        more => format!(" The list lacks {}.", units::counted(more, "more change")),
-    };
-
-    let caption = format!("Changes that the node had not synced.{more}");
-    let mut table = Table::new(caption, &["File", "Lost", "Where"]);
-    for (position, change) in loss.changes.iter().enumerate() {
-        let class = if position < loss.named_in_log {
-            "wrong"
-        } else {
-            ""
-        };
-        let path = html! { code { (change.path) } };
-        table.push_with_class(
-            class,
-            &[
-                &path,
-                &words::lost(&change.lost),
-                &words::where_possible(change),
-            ],
-        );
-    }
-    table
 }

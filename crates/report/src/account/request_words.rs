@@ -1,86 +1,38 @@
 //! The failed requests of an account, for the terminal, the pages and `report.md`.
 
-use maud::{Html, html};
 use sandbox_types::http::Means;
 
-use crate::html::Table;
+use crate::document::{Block, Mark, Style, Table};
 use crate::units::moment;
-use console::markdown::{cell, code};
 use records::result::account::{Account, FailedRequest, Request};
 
-/// Returns the lines of the likeliest suspect.
-pub fn lines(account: &Account) -> Vec<String> {
-    let Some(failed) = account.requests.first() else {
-        return Vec::new();
-    };
+/// Returns a table for each request that a fault hit, the likeliest suspect first. It has the nearest requests on that path too.
+pub(crate) fn tables(account: &Account) -> Vec<Block> {
+    let columns = [
+        ("Time", Style::Number),
+        ("Request and outcome", Style::Decisive),
+        ("Other ends", Style::Text),
+    ];
 
-    let own_ends = ends(&failed.request, failed);
-    let line = |(request, is_own): (&Request, bool)| {
-        let mark = if is_own { '*' } else { ' ' };
-        let time = moment(request.at_ns);
-        let other = if ends(request, failed) == own_ends {
-            String::new()
-        } else {
-            format!(" ({})", ends(request, failed))
-        };
-        format!(
-            "{mark} {time:>9}  {}: {}{other}",
-            request.words,
-            outcome(request)
-        )
-    };
-    let heading = format!("a fault hit this request of {own_ends}:");
-    [heading]
-        .into_iter()
-        .chain(rows(failed).map(line))
-        .collect()
-}
-
-/// Returns a table for each suspect.
-pub fn html(account: &Account) -> Html {
-    let table = |failed: &FailedRequest| {
-        let caption = "A request that a fault hit, and the others on its path";
-        let mut table = Table::new(caption, &["Time", "Between", "Request", "Outcome"]);
+    let mut tables = Vec::new();
+    for failed in &account.requests {
+        let own_ends = ends(&failed.request, failed);
+        let mut table = Table::new(&format!("A fault hit this request of {own_ends}"), &columns);
 
         for (request, is_own) in rows(failed) {
-            let class = if is_own { "essential" } else { "around" };
-            table.push_with_class(
-                class,
-                &[
-                    &moment(request.at_ns),
-                    &ends(request, failed),
-                    &request.words,
-                    &outcome(request),
-                ],
-            );
+            let mark = if is_own {
+                Mark::Involved
+            } else {
+                Mark::Context
+            };
+            let words = format!("{}: {}", request.words, outcome(request));
+            let other_ends = Some(ends(request, failed)).filter(|ends| *ends != own_ends);
+            let cells = vec![moment(request.at_ns), words, other_ends.unwrap_or_default()];
+            table.rows.push((mark, cells));
         }
-        table
-    };
-    html! { @for failed in &account.requests { div.account { (table(failed)) } } }
-}
-
-/// Returns the same in Markdown.
-pub fn markdown(account: &Account) -> String {
-    let table = |failed: &FailedRequest| {
-        let mut table = format!(
-            "Before the failure, a fault hit the request {}. These were the nearest requests on its path, and any retry.\n\n\
-             | time | between | request | outcome |\n|--:|---|---|---|\n",
-            code(&failed.request.words)
-        );
-
-        for (request, is_own) in rows(failed) {
-            let bold = if is_own { "**" } else { "" };
-            table += &format!(
-                "| {} | {} | {} | {bold}{}{bold} |\n",
-                moment(request.at_ns),
-                cell(&ends(request, failed)),
-                cell(&request.words),
-                outcome(request)
-            );
-        }
-        table
-    };
-    Vec::from_iter(account.requests.iter().map(table)).join("\n")
+        tables.push(Block::Table(table));
+    }
+    tables
 }
 
 /// Returns the requests on the path in their order, each with whether it is the suspect.

@@ -3,6 +3,7 @@
 use sandbox_types::disk::{Change, FileSystem, LostChange};
 
 use crate::crash_state::{self, FailedCopy};
+use crate::document::{Block, Mark, Style, Table};
 use crate::units::{count, counted, duration, moment};
 use records::result::account::{
     Account, Blame, Fault, FaultList, Held, Kind, Leader, Operation, Outcome, PowerLoss, Role,
@@ -17,8 +18,6 @@ const NAMED: usize = 3;
 const MOST_FAULTS: usize = 4;
 /// Most faults that a sentence lists in place of a suspect.
 const MOST_LISTED: usize = 6;
-/// Longest time from the end of a node until its power loss is recorded.
-const SAME_EVENT_NS: u64 = 100_000_000;
 
 /// A row of a table in the order of time.
 pub struct Row {
@@ -328,24 +327,6 @@ pub fn steps(account: &Account) -> Vec<Row> {
         );
         rows.push(row);
     }
-    for change in &account.processes {
-        // The row of its power loss says more.
-        let is_loss = |loss: &PowerLoss| {
-            let ends = (account.processes.iter()).filter(|end| !end.is_up && end.node == loss.node);
-            let nearest = ends.min_by_key(|end| end.at_ns.abs_diff(loss.at_ns));
-            nearest == Some(change) && loss.at_ns.abs_diff(change.at_ns) < SAME_EVENT_NS
-        };
-        if !change.is_up && account.losses.iter().any(is_loss) {
-            continue;
-        }
-
-        let words = if change.is_up {
-            "started again"
-        } else {
-            "went down"
-        };
-        rows.push(at(change.at_ns, &change.node, words.into()));
-    }
     rows.extend(account.losses.iter().map(of_loss));
 
     rows.extend(account.operations.iter().map(of_operation));
@@ -362,6 +343,27 @@ pub fn steps(account: &Account) -> Vec<Row> {
         });
     }
     in_order(rows)
+}
+
+/// Returns rows as a table. The caption may be empty.
+pub(crate) fn in_columns(caption: &str, rows: Vec<Row>) -> Block {
+    let columns = [
+        ("Time", Style::Number),
+        ("Node", Style::Text),
+        ("What happened", Style::Decisive),
+    ];
+
+    let mut table = Table::new(caption, &columns);
+    for row in rows {
+        let mark = match row.role {
+            Some(Role::Wrong) => Mark::Failure,
+            Some(Role::Involved) => Mark::Involved,
+            Some(Role::Context) => Mark::Context,
+            None => Mark::Fault,
+        };
+        table.rows.push((mark, vec![row.time, row.node, row.words]));
+    }
+    Block::Table(table)
 }
 
 fn in_order(rows: impl IntoIterator<Item = Row>) -> Vec<Row> {
@@ -559,6 +561,40 @@ pub fn log(account: &Account) -> String {
         format!("{time:>9}  {}  {}", line.source, line.text)
     });
     Vec::from_iter(lines).join("\n")
+}
+
+/// Returns a table of the changes that a power loss discarded. It marks the files that the failure's error names.
+pub(crate) fn lost_changes(loss: &PowerLoss) -> Block {
+    let mut caption = format!(
+        "Changes that {} had not synced when it lost power at {}",
+        loss.node,
+        moment(loss.at_ns)
+    );
+    if loss.unlisted > 0 {
+        caption += &format!(", without {}", counted(loss.unlisted, "more change"));
+    }
+    if loss.named_in_log > 0 {
+        caption += ". The error names the files of the marked rows";
+    }
+    let columns = [
+        ("File", Style::Code),
+        ("Lost", Style::Decisive),
+        ("Where", Style::Text),
+    ];
+
+    let mut table = Table::new(&caption, &columns);
+    for (position, change) in loss.changes.iter().enumerate() {
+        let is_named = position < loss.named_in_log;
+        let cells = vec![
+            change.path.clone(),
+            lost(&change.lost),
+            where_possible(change),
+        ];
+        table
+            .rows
+            .push((if is_named { Mark::Wrong } else { Mark::Plain }, cells));
+    }
+    Block::Table(table)
 }
 
 /// Says what a file has lost: `all data: 90 bytes became 0`.

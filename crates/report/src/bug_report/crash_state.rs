@@ -1,29 +1,11 @@
 //! Tells the maintainers of a database about a failed crash state, and how to see the failure on its files.
 
 use crate::bug_report::paragraphs;
-use crate::crash_state::{DIFFERENCE, FailedCopy, LAST_CALLS, call_rows, crashes, has_cause};
+use crate::crash_state::{crashes, has_cause};
+use crate::document;
 use crate::story::capitalized;
 use console::markdown::{block, cell, code};
 use records::run::crash_states::{self, CrashState};
-
-/// Returns the crash, and what the copy showed.
-pub(super) fn opening(copy: FailedCopy<'_>) -> String {
-    let mut text = format!(
-        "**Simulated crash:** {}. {}\n\n**Found:** {}\n",
-        cell(&capitalized(&crashes(copy.state))),
-        copy.method(),
-        cell(&copy.result())
-    );
-
-    let difference = copy.state.difference();
-    if !difference.is_empty() {
-        text += &format!(
-            "\n{DIFFERENCE}:\n\n{}",
-            block("diff", &difference.join("\n"))
-        );
-    }
-    text
-}
 
 /// Returns the cause of a state's failure, or says that it is unknown.
 pub(super) fn cause(state: &CrashState) -> String {
@@ -32,33 +14,7 @@ pub(super) fn cause(state: &CrashState) -> String {
 
 /// Returns the table of the last calls. Empty for a state without calls.
 pub(super) fn calls(state: &CrashState) -> String {
-    let rows = call_rows(state);
-    if rows.is_empty() {
-        return String::new();
-    }
-
-    let head = if state.is_of_program() {
-        "| time | in the files | call |\n|--:|---|---|"
-    } else {
-        "| time | node | in the files | call |\n|--:|---|---|---|"
-    };
-
-    let mut table = format!("{LAST_CALLS}:\n\n{head}\n");
-    for row in rows {
-        let bold = if row.is_harmed { "**" } else { "" };
-        let node = if state.is_of_program() {
-            String::new()
-        } else {
-            format!(" {} |", cell(&row.node))
-        };
-        table += &format!(
-            "| {} |{node} {bold}{}{bold} | {} |\n",
-            row.time,
-            row.fate,
-            cell(&row.call)
-        );
-    }
-    table
+    document::markdown(&[crate::crash_state::calls(state)])
 }
 
 /// Says how to use the files of the `kept` state. `told` is the state that the report has described already.

@@ -7,11 +7,9 @@ mod setup;
 #[cfg(test)]
 mod tests;
 
-use checker::terminal;
-
-use crate::account::words;
-use crate::crash_state::{FailedCopy, has_cause};
-use crate::{cause, sequence, story};
+use crate::crash_state::has_cause;
+use crate::document::{self, quotation};
+use crate::{cause, frames, sequence, story};
 use console::markdown::{block, cell, code};
 use records::PLOTS;
 use records::faults;
@@ -212,29 +210,28 @@ fn opening(system: &str, account: &Account, symptom: Option<&Symptom>, picture: 
     } else {
         format!("![The failure over time, with a lane for each node]({picture})\n")
     };
-    if let Some(copy) = FailedCopy::of(&account.detection) {
-        // The table of the last calls says more than the picture.
-        let picture = copy.state.calls().is_empty().then_some(picture);
-        return paragraphs([
-            title,
-            crash_state::opening(copy),
-            picture.unwrap_or_default(),
-        ]);
+    // The table of the last calls says more than the picture.
+    let state = account.detection.crash_state.as_ref();
+    let picture = state
+        .is_none_or(|state| state.calls().is_empty())
+        .then_some(picture);
+
+    let mut blocks = story::found(account, "", Vec::new());
+    if state.is_none() {
+        blocks.extend(sequence::without_frames(account));
+        blocks.extend(frames::in_full(account));
     }
+    let notation = account.sequence.as_ref().filter(|_| state.is_none()).map(|played| {
+        let later = sequence::later_steps(played).map_or_default(|later| later + " ");
+        let steps = code(&played.steps.to_string());
+        format!("{later}In Ordeal's notation, in which A is the first leader, the steps are {steps}.\n")
+    });
 
     paragraphs([
         title,
-        format!("**Found:** {}\n", cell(&story::sentence(account))),
-        story::quotation(&account.detection)
-            .as_deref()
-            .map(quotation)
-            .unwrap_or_default(),
-        words::logged(account)
-            .as_deref()
-            .map(quotation)
-            .unwrap_or_default(),
-        sequence::markdown(account),
-        picture,
+        document::markdown(&blocks),
+        notation.unwrap_or_default(),
+        picture.unwrap_or_default(),
     ])
 }
 
@@ -260,14 +257,6 @@ fn section(heading: &str, body: &str) -> String {
 /// Joins the parts that are not empty. Each ends with a line feed.
 fn paragraphs(parts: impl IntoIterator<Item = String>) -> String {
     Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n")
-}
-
-/// Returns text from outside as a block, without anything that a terminal would obey.
-fn quotation(text: &str) -> String {
-    let lines = text
-        .lines()
-        .map(|line| terminal::one_line(&line.replace('\t', "    ")).into_owned());
-    block("text", &Vec::from_iter(lines).join("\n"))
 }
 
 fn expectation(failure: &Failure) -> &'static str {

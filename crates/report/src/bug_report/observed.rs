@@ -2,32 +2,29 @@
 
 use crate::account::core;
 use crate::account::request_words;
-use crate::account::words::{self, Row};
+use crate::account::words;
 use crate::bug_report::{paragraphs, quotation};
 use crate::units::{counted, moment};
-use crate::{stacks, story};
+use crate::{document, stacks, story};
 use console::markdown::{cell, code};
-use records::result::account::{Account, Kind, Operation, Outcome, PowerLoss, Role};
+use records::result::account::{Account, Kind, Operation, Outcome, Role};
 
 /// Returns what the run showed, beyond the first screen and the steps.
 pub(super) fn evidence(account: &Account) -> String {
-    let losses = account
-        .losses
-        .iter()
-        .filter(|loss| loss.is_suspect)
-        .map(lost_files);
+    let losses = account.losses.iter().filter(|loss| loss.is_suspect);
+    let losses = Vec::from_iter(losses.map(words::lost_changes));
     let held = words::held(account).map(|held| format!("This still held in that run: {held}"));
     let clauses = words::leaders(account)
         .into_iter()
         .chain(core::clauses(account))
         .chain(held);
-    let facts = losses.chain(clauses.map(|clause| format!("{}.", cell(&clause))));
 
     paragraphs([
         explanation(account),
-        facts.map(|fact| format!("- {fact}\n")).collect(),
+        document::markdown(&losses),
+        String::from_iter(clauses.map(|clause| format!("- {}.\n", cell(&clause)))),
         stacks::markdown(&account.stacks),
-        request_words::markdown(account),
+        document::markdown(&request_words::tables(account)),
     ])
 }
 
@@ -66,24 +63,6 @@ fn explanation(account: &Account) -> String {
     format!("The check says: {}\n", Vec::from_iter(lines).join(" "))
 }
 
-/// Returns rows as a table. Empty if there are none.
-pub(super) fn table(rows: &[Row]) -> String {
-    if rows.is_empty() {
-        return String::new();
-    }
-
-    let mut table = "| time | node | what happened |\n|--:|---|---|\n".to_owned();
-    for row in rows {
-        let words = match row.role {
-            Some(Role::Wrong) => format!("**{}** ← the failure", cell(&row.words)),
-            Some(Role::Involved) => format!("**{}**", cell(&row.words)),
-            _ => cell(&row.words),
-        };
-        table += &format!("| {} | {} | {words} |\n", row.time, cell(&row.node));
-    }
-    table
-}
-
 /// Returns what has a link to the failure, and so may be its cause.
 pub(super) fn suspects(account: &Account) -> String {
     let mut items: Vec<String> = story::suspect(account)
@@ -113,29 +92,6 @@ pub(super) fn suspects(account: &Account) -> String {
     }
 
     items.iter().map(|item| format!("- {item}\n")).collect()
-}
-
-fn lost_files(loss: &PowerLoss) -> String {
-    let mut item = format!(
-        "{} lost power at {}. It had not synced these changes in its data directory, so they were lost:",
-        cell(&loss.node),
-        moment(loss.at_ns)
-    );
-
-    for (position, change) in loss.changes.iter().enumerate() {
-        item += &format!(
-            "\n  - {} lost {}.",
-            code(&change.path),
-            cell(&words::lost(&change.lost))
-        );
-        if position < loss.named_in_log {
-            item += " **The error names this file.**";
-        }
-    }
-    if loss.unlisted > 0 {
-        item += &format!("\n  - and {}", counted(loss.unlisted, "more change"));
-    }
-    item
 }
 
 /// Returns the decisive lines of the logs. Empty if there are none.

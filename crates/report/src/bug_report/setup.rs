@@ -1,7 +1,8 @@
 //! The parts of a bug report that let its reader set up the same test: the steps, the version and the configuration.
 
 use crate::account::words;
-use crate::bug_report::{commands, observed, paragraphs, quotation};
+use crate::bug_report::{commands, paragraphs, quotation};
+use crate::document;
 use crate::units::moment;
 use console::counts::counted;
 use console::markdown::{cell, code};
@@ -81,7 +82,7 @@ pub(super) fn steps_of_run(account: &Account) -> String {
         load(&account.setup.load, &account.setup.verbs),
         commands::steps(account),
         caption + "\n",
-        observed::table(&rows),
+        document::markdown(&[words::in_columns("", rows)]),
     ])
 }
 

@@ -89,8 +89,7 @@ fn card(page: &CampaignPage<'_>, finding: &Finding, is_unfolded: bool) -> Html {
             }
             @if let Some(account) = &cleared {
                 (story::opening(account, &headline, proven(finding)))
-                (crate::sequence::html(account))
-                (story::illustration(account))
+                (story::illustration(account, crate::frames::page::of_account(account)))
                 (crash_state::html::replay(replay.as_deref()))
             } @else {
                 // A failure without an account has only the words of its check.

@@ -9,22 +9,19 @@ mod tests;
 use std::path::Path;
 
 use sandbox_types::disk::FileSystem;
-use sandbox_types::disk::crash::{CallKind, CrashCall, CrashCause, Fate};
+use sandbox_types::disk::crash::{CallKind, CrashCause, Fate};
 use sandbox_types::disk::lost::Change;
 
 use crate::account;
+use crate::document::{Block, Fact, Mark, Style, Table};
 use crate::story::capitalized;
 use crate::units::moment;
 use console::program;
 use records::result::failure::Detection;
 use records::run::crash_states::{Crash, CrashState, CrashStatesFile, RECORDS};
 
-/// Caption of the list of calls.
-pub(crate) const LAST_CALLS: &str =
-    "The last calls before the crash, and whether each call survived the crash";
-
 /// Caption of the lines in which a dump is wrong.
-pub(crate) const DIFFERENCE: &str = "The difference from the dump at the last acknowledgement";
+const DIFFERENCE: &str = "The difference from the dump at the last acknowledgement";
 
 /// The beginning of the note that may end the summary of a check `crash-states` that has passed.
 const FIRST_START: &str = "A note on the first start";
@@ -88,8 +85,22 @@ impl<'a> FailedCopy<'a> {
         }
     }
 
+    /// Describes the crash and what the copy showed. `more` are further facts, such as the cause.
+    pub(crate) fn description(self, more: Vec<Fact>) -> Vec<Block> {
+        let mut facts = vec![
+            Fact::new("Simulated crash", capitalized(&crashes(self.state)) + "."),
+            Fact::new("Result", self.result()),
+        ];
+        facts.extend(more);
+
+        let mut blocks = vec![Block::Facts(facts)];
+        blocks.extend(difference(self.state));
+        blocks.push(Block::Note(self.method().into()));
+        blocks
+    }
+
     /// Says to readers who do not know Ordeal that nothing has really crashed.
-    pub(crate) fn method(self) -> &'static str {
+    fn method(self) -> &'static str {
         if self.state.after_error().is_some() {
             "Ordeal injected this error, built the files that it would have left, and ran the check on them."
         } else if self.state.is_of_program() {
@@ -179,40 +190,57 @@ pub(crate) fn cause(state: &CrashState) -> String {
     words
 }
 
-/// A row of the list of calls.
-pub(crate) struct CallRow {
-    /// Its time from the crash: `-1.5 ms`.
-    pub(crate) time: String,
-    /// Empty for a reply, and for all calls of `ordeal crash`.
-    pub(crate) node: String,
-    /// `kept`, `lost` or the like. Empty for a reply, which no crash takes back.
-    pub(crate) fate: &'static str,
-    pub(crate) call: String,
-    /// True unless the call has had its whole effect.
-    pub(crate) is_harmed: bool,
+/// Returns the lines in which the dump of a state is wrong, below a caption. Empty for any other failure.
+pub(crate) fn difference(state: &CrashState) -> Vec<Block> {
+    match state.difference() {
+        [] => Vec::new(),
+        lines => vec![
+            Block::Paragraph(format!("{DIFFERENCE}:")),
+            Block::Quotation(lines.join("\n")),
+        ],
+    }
 }
 
-/// Returns the last calls before the crash. A state without a recording has none.
-pub(crate) fn call_rows(state: &CrashState) -> Vec<CallRow> {
-    let mut rows: Vec<CallRow> = state.calls().iter().map(call_row).collect();
-    if state.is_of_program() {
-        rows.iter_mut().for_each(|row| row.node.clear());
-    }
-    rows
-}
+/// Returns the last calls before the crash, and whether each call survived the crash. A state without a recording has none.
+pub(crate) fn calls(state: &CrashState) -> Block {
+    let caption = if state.has_crashed() {
+        "The last calls before the crash"
+    } else {
+        "The last calls that succeeded"
+    };
+    let columns = [
+        ("Time", Style::Number),
+        ("Node", Style::Text),
+        ("In the files", Style::Decisive),
+        ("Call", Style::Text),
+    ];
 
-fn call_row(call: &CrashCall) -> CallRow {
-    let before_ms = call.before_us as f64 / 1e3;
-    let sign = if before_ms < 0.05 { "" } else { "-" };
-    let is_on_disk = !matches!(call.call, CallKind::Reply | CallKind::Output);
+    let mut table = Table::new(caption, &columns);
+    for call in state.calls() {
+        let before_ms = call.before_us as f64 / 1e3;
+        let sign = if before_ms < 0.05 { "" } else { "-" };
+        let node = call.node.clone().filter(|_| !state.is_of_program());
+        // No crash takes a reply back.
+        let is_on_disk = !matches!(call.call, CallKind::Reply | CallKind::Output);
+        let fate = if is_on_disk { call.fate.words() } else { "" };
 
-    CallRow {
-        time: format!("{sign}{before_ms:.1} ms"),
-        node: call.node.clone().unwrap_or_default(),
-        fate: if is_on_disk { call.fate.words() } else { "" },
-        call: call.to_string(),
-        is_harmed: call.fate != Fate::Kept,
+        let mark = if call.fate == Fate::Kept {
+            Mark::Plain
+        } else {
+            Mark::Wrong
+        };
+        let time = format!("{sign}{before_ms:.1} ms");
+        table.rows.push((
+            mark,
+            vec![
+                time,
+                node.unwrap_or_default(),
+                fate.into(),
+                call.to_string(),
+            ],
+        ));
     }
+    Block::Table(table)
 }
 
 /// Returns the command that starts a copy on a state, if the `directory` of a run or a finding still has that state.

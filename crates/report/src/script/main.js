@@ -82,6 +82,7 @@ async function start() {
   // If the page or the browser lacks something that the script needs, the static plots stay.
   if (!('DecompressionStream' in window)) return;
   await startTimeline();
+  startFrames();
   D = await read(held.textContent.trim());
   if (!live || !D.n) { document.documentElement.dataset.ready = 'yes'; return; }
   [view.from, view.to] = [0, D.end];

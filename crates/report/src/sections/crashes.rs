@@ -6,6 +6,7 @@ use maud::{Html, html};
 use crate::account::{html, words};
 use crate::crash_state::{self, FailedCopy};
 use crate::data::Data;
+use crate::document;
 use crate::{story, units};
 use records::result::account::Kind;
 use records::result::failure::Detection;
@@ -33,7 +34,7 @@ pub fn articles(data: &Data<'_>) -> Html {
             article.violation.down {
                 h3 { (story::capitalized(&copy.clause())) }
                 (crash_state::html::opening(copy, None))
-                (crash_state::html::calls(copy.state))
+                (document::html(&[crash_state::calls(copy.state)]))
                 (crash_state::html::replay(crash_state::replay_command(copy.state, &data.run.directory).as_deref()))
             }
         }
@@ -51,7 +52,7 @@ pub fn power_losses(data: &Data<'_>, detection: &Detection) -> Html {
         @for (position, loss) in losses::suspects(data.run, detection).iter().enumerate() {
             details.losses open[position == 0] {
                 summary { "Files of the power loss of " (loss.node) " at " (units::moment(loss.at_ns)) }
-                (html::changes(loss))
+                (document::html(&[words::lost_changes(loss)]))
             }
         }
     }

@@ -71,8 +71,7 @@ fn of_failure(data: &Data<'_>, account: &Account) -> Html {
             h1 { strong { (headline(data)) ":" } " " (what) }
             (story::opening(account, &what, None))
         }
-        (crate::sequence::html(account))
-        (story::illustration(account))
+        (story::illustration(account, crate::frames::page::of_run(data.run, account)))
         (crash_state::html::replay(replay.as_deref()))
         (story::to_copy(&command))
         p.note { (MAY_DIFFER) }

@@ -18,7 +18,8 @@ use maud::{Html, html};
 
 use crate::account::words;
 use crate::crash_state::{self, FailedCopy};
-use crate::pictures;
+use crate::document::{self, Block, Fact};
+use crate::{frames, pictures, sequence};
 use records::result::account::Account;
 
 pub(super) use text::clipped;
@@ -31,42 +32,58 @@ const ROOMY: i32 = 1060;
 const TIGHT: i32 = 360;
 const IN_FILE: i32 = 880;
 
-/// Returns all that follows the headline. `proven` has a result of experiments, with its label.
-pub(super) fn opening(account: &Account, headline: &str, proven: Option<(&str, Html)>) -> Html {
+/// Describes how a failure showed, for a reader who has read its headline. A page and `report.md` begin with this.
+pub(super) fn found(account: &Account, headline: &str, more: Vec<Fact>) -> Vec<Block> {
+    if let Some(copy) = FailedCopy::of(&account.detection) {
+        return copy.description(more);
+    }
+    let quoted = quotation(&account.detection).filter(|text| !headline.contains(text));
+    let facts = frames::first_wrong(&account.frames).into_iter().chain(more);
+
+    let mut blocks = vec![Block::Lead(sentence(account))];
+    blocks.extend(
+        quoted
+            .into_iter()
+            .chain(words::logged(account))
+            .map(Block::Quotation),
+    );
+    blocks.push(Block::Facts(facts.collect()));
+    blocks
+}
+
+/// Returns all that follows the headline on a page. `proven` has a result of experiments, with its label.
+pub(super) fn opening(
+    account: &Account,
+    headline: &str,
+    proven: Option<(&'static str, Html)>,
+) -> Html {
     if let Some(copy) = FailedCopy::of(&account.detection) {
         return crash_state::html::opening(copy, proven);
     }
 
-    html! {
-        p.lead { (sentence(account)) }
-        @if let Some(quotation) = quotation(&account.detection).filter(|text| !headline.contains(text)) {
-            blockquote { pre { (quotation) } }
-        }
-        @if let Some(logged) = words::logged(account) {
-            blockquote { pre { (logged) } }
-        }
-        dl.why {
-            @if let Some((label, answer)) = proven {
-                dt.proven { (label) }
-                dd { (answer) }
-            }
-            @if let Some(suspect) = suspect(account) {
-                dt { "Suspect" }
-                dd { (suspect) }
-            }
-            @for other in words::other_suspects(account) {
-                dt { "Also" }
-                dd { (capitalized(&other)) "." }
-            }
+    let mut facts = Vec::from_iter(proven.map(|(label, answer)| Fact::proven(label, answer)));
+    facts.extend(suspect(account).map(|suspect| Fact::new("Suspect", suspect)));
+    facts.extend(words::other_suspects(account).map(|other| Fact::new("Also", other + ".")));
+    document::html(&found(account, headline, facts))
+}
+
+/// Returns what shows the failure best first: the last calls before a simulated crash, the frames of steps, or the picture.
+pub(super) fn illustration(account: &Account, frames: Html) -> Html {
+    match &account.detection.crash_state {
+        Some(state) if !state.calls().is_empty() => document::html(&[crash_state::calls(state)]),
+        _ if account.frames.part_of.is_some() => html! { (frames) (figure(account)) },
+        _ => {
+            html! { (document::html(&sequence::without_frames(account))) (figure(account)) (frames) }
         }
     }
 }
 
-/// Returns what shows the failure best: the last calls before a simulated crash, or else the picture.
-pub(super) fn illustration(account: &Account) -> Html {
-    match &account.detection.crash_state {
-        Some(state) if !state.calls().is_empty() => crash_state::html::calls(state),
-        _ => figure(account),
+/// Returns the diagram of the links between nodes. The links have the positions of their senders and receivers.
+pub(super) fn links(cut_links: &[[usize; 2]], nodes: &[String]) -> Html {
+    html! {
+        svg viewBox={ "0 0 " (rings::DIAGRAM) " " (rings::DIAGRAM) } role="img" aria-label="The links between the nodes" {
+            (rings::partition(cut_links, nodes, [0, 0]))
+        }
     }
 }
 

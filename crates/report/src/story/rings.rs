@@ -7,7 +7,6 @@ use maud::{Html, html};
 
 use crate::palette::Colour;
 use crate::story::text::{self, Font, LINE};
-use records::result::account::Cut;
 
 /// Width and height of the diagram of a partition.
 pub(super) const DIAGRAM: i32 = 76;
@@ -36,9 +35,9 @@ fn arrowhead([x, y]: Point, degrees: f64) -> Html {
 }
 
 /// Draws the nodes with their links. One that works in one direction only has an arrow.
-pub(super) fn partition(cut: &Cut, nodes: &[String], [left, top]: Point) -> Html {
+pub(super) fn partition(cut_links: &[[usize; 2]], nodes: &[String], [left, top]: Point) -> Html {
     let place = |node: usize| on_circle(node as f64 / nodes.len() as f64, DIAGRAM / 2 - 10);
-    let works = |from: usize, to: usize| !cut.links.contains(&[from, to]);
+    let works = |from: usize, to: usize| !cut_links.contains(&[from, to]);
 
     let link = |from: usize, to: usize| {
         let [x1, y1] = place(from);

@@ -173,7 +173,7 @@ impl Canvas<'_> {
         html! {
             rect x=(bar.start) y=(top + (LINE - thickness) / 2) width=(bar.end - bar.start) height=(thickness) rx=(thickness / 2) fill=(colour) {}
             @if let Some(cut) = mark.diagram {
-                (rings::partition(cut, &self.account.scene.nodes, [label.start, label_top]))
+                (rings::partition(&cut.links, &self.account.scene.nodes, [label.start, label_top]))
                 (placed.font.draw_all(lines, label.start + DIAGRAM + 4, label_top + (DIAGRAM - text::height(lines)).max(0) / 2, ink))
             } @else {
                 (placed.font.draw_all(lines, label.start, label_top, ink))

@@ -18,10 +18,42 @@ const MOST_CUTS: usize = 12;
 const STEP_NS: u64 = 150_000_000;
 
 /// A time in which a node was paused, or its link to a `receiver` was cut.
-struct Block<'a> {
-    node: &'a str,
-    receiver: Option<&'a str>,
-    time_ns: Range<u64>,
+pub(super) struct Block<'a> {
+    pub(super) node: &'a str,
+    pub(super) receiver: Option<&'a str>,
+    pub(super) time_ns: Range<u64>,
+}
+
+impl Block<'_> {
+    /// Returns the positions of its sender and its receiver. `None` for a pause.
+    pub(super) fn link(&self) -> Option<[usize; 2]> {
+        Some([position(self.node)?, position(self.receiver?)?])
+    }
+}
+
+/// Returns the names that readers see, for all nodes.
+pub(super) fn nodes(run: &Run) -> Vec<String> {
+    let names = run.names();
+    let layout = run.plan.layout();
+    Vec::from_iter(
+        layout
+            .all()
+            .map(|(node, _)| names.of(&node.to_string()).to_owned()),
+    )
+}
+
+/// Returns the position of a node such as `n2` among all nodes.
+pub(super) fn position(node: &str) -> Option<usize> {
+    usize::from(NodeId::parse(node)?.0).checked_sub(1)
+}
+
+/// Returns all pauses and cuts of a run.
+pub(super) fn blocks(run: &Run) -> Vec<Block<'_>> {
+    let recorded = recorded_blocks(run);
+    if recorded.is_empty() {
+        return blocks_outside_cores(run);
+    }
+    recorded
 }
 
 /// Returns the time of a run's last record.
@@ -39,12 +71,8 @@ pub(super) fn end_ns(run: &Run) -> u64 {
 /// Returns the scene for the period of an account.
 pub(super) fn of(run: &Run, account: &Account, detection: &Detection) -> Scene {
     let period = account.period_ns();
-    let names = run.names();
 
-    let mut blocks = recorded_blocks(run);
-    if blocks.is_empty() {
-        blocks = blocks_outside_cores(run);
-    }
+    let mut blocks = blocks(run);
     blocks.retain(|block| meets(&block.time_ns, &period));
 
     let mut states = states(run, &blocks);
@@ -59,13 +87,8 @@ pub(super) fn of(run: &Run, account: &Account, detection: &Detection) -> Scene {
     cuts.truncate(MOST_CUTS);
     cuts.sort_by_key(|cut| cut.from_ns);
 
-    let layout = run.plan.layout();
-    let nodes = layout
-        .all()
-        .map(|(node, _)| names.of(&node.to_string()).to_owned());
-
     Scene {
-        nodes: nodes.collect(),
+        nodes: nodes(run),
         states,
         cuts,
         is_partial,
@@ -185,9 +208,6 @@ fn blocks_outside_cores(run: &Run) -> Vec<Block<'_>> {
 
 /// Joins the cuts of single links into periods in which the same links were cut.
 fn cuts(blocks: &[Block<'_>]) -> Vec<Cut> {
-    let position = |node: &str| usize::from(NodeId::parse(node)?.0).checked_sub(1);
-    let link = |block: &Block<'_>| Some([position(block.node)?, position(block.receiver?)?]);
-
     let of_links = blocks.iter().filter(|block| block.receiver.is_some());
     let changes_ns: BTreeSet<u64> = of_links
         .flat_map(|block| [block.time_ns.start, block.time_ns.end])
@@ -198,7 +218,7 @@ fn cuts(blocks: &[Block<'_>]) -> Vec<Cut> {
         let active = blocks
             .iter()
             .filter(|block| block.time_ns.contains(&from_ns));
-        let links: BTreeSet<[usize; 2]> = active.filter_map(link).collect();
+        let links: BTreeSet<[usize; 2]> = active.filter_map(Block::link).collect();
         let links: Vec<[usize; 2]> = links.into_iter().collect();
         match cuts.last_mut() {
             Some(last) if last.links == links => last.to_ns = to_ns,

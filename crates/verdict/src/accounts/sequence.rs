@@ -7,9 +7,17 @@ use records::result::failure::Detection;
 use records::run::injection::Injection;
 use records::run::{observation, steps};
 
-/// Returns the last sequence that began before a detection was certain. `None` if there was none.
-pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence> {
-    let failed_ns = detection.certain_ns.or(detection.at_ns).unwrap_or(u64::MAX);
+/// Returns the time after which no step can be the cause of a detection.
+pub(super) fn failed_ns(detection: &Detection) -> u64 {
+    detection.certain_ns.or(detection.at_ns).unwrap_or(u64::MAX)
+}
+
+/// Returns the last sequence that began before a detection was certain, with its fault. `None` if there was none.
+pub(super) fn before<'a>(
+    run: &'a Run,
+    detection: &Detection,
+) -> Option<(&'a Injection, PlayedSequence)> {
+    let failed_ns = failed_ns(detection);
 
     let recorded = steps::by_fault(&run.observations);
     let mut begun = begun_until(&run.injections, failed_ns);
@@ -39,14 +47,15 @@ pub(super) fn before(run: &Run, detection: &Detection) -> Option<PlayedSequence>
         steps.steps.len().saturating_sub(last_position.unwrap_or(0))
     });
 
-    Some(PlayedSequence {
+    let played = PlayedSequence {
         steps,
         later_steps,
         nodes: nodes.collect(),
         has_leader: observation::has_leader(&run.observations),
         had_ended,
         earlier: earlier.iter().filter(|earlier| earlier.was_drawn()).count(),
-    })
+    };
+    Some((last, played))
 }
 
 /// Returns the sequences that had begun at a moment, without the operator's repairs between them. A sequence that was

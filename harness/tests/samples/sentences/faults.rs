@@ -65,9 +65,14 @@ pub(super) const KINDS: &[Kind] = &[
         is_true: node_lost_power,
     },
     Kind {
-        pattern: r"These steps led to the failure.*:\n(?<steps>(?: *(?:\d+\. )?[A-Z].*\n)+?) *(?:\w was [\w-]+|Clients read at every node)",
-        places: BOTH,
+        pattern: r"these steps led to the failure.*:\n +step .*\n(?: +before.*\n)?(?: +!? +#last#  .*\n)+",
+        places: TERMINAL,
         is_true: steps_began_before_the_failure,
+    },
+    Kind {
+        pattern: r"[Ff]irst wrong:? [Aa]fter step #step# \(.*\), the value read at {node}\.",
+        places: BOTH,
+        is_true: read_ended_in_step,
     },
 ];
 
@@ -199,7 +204,6 @@ fn node_lost_power(run: &Run, sentence: &Sentence<'_>) -> bool {
     })
 }
 
-/// A run of a release without recorded steps shows only that the sequence had begun.
 fn steps_began_before_the_failure(run: &Run, sentence: &Sentence<'_>) -> bool {
     let failed_ns = failed_by_ns(run);
     let last_begun = run.raw.injuries.iter().rfind(|injury| {
@@ -210,11 +214,29 @@ fn steps_began_before_the_failure(run: &Run, sentence: &Sentence<'_>) -> bool {
     };
 
     let steps = run.raw.steps();
-    let last_listed = sentence.text("steps").lines().count();
-    steps.is_empty()
-        || steps.iter().any(|step| {
-            step["fault"] == sequence["id"]
-                && step["position"] == last_listed
-                && number(&step["time_ns"]) <= failed_ns
+    let last_listed = sentence.count("last");
+    let later = steps
+        .iter()
+        .find(|step| step["fault"] == sequence["id"] && step["position"] == last_listed);
+
+    // The repairs at the end of a sequence have no position.
+    later.is_none_or(|step| number(&step["time_ns"]) <= failed_ns)
+}
+
+/// The wrong reply is at that node, and came before the next step of a sequence.
+fn read_ended_in_step(run: &Run, sentence: &Sentence<'_>) -> bool {
+    let failed_ns = failed_by_ns(run);
+    let mut steps = run.raw.steps();
+    steps.retain(|step| number(&step["time_ns"]) <= failed_ns);
+    let last = steps.iter().max_by_key(|step| number(&step["time_ns"]));
+
+    let wrong_row = format!(r"(?m)^ +! .* s  {} ", sentence.text("node"));
+    let is_at_node = failed_ns == u64::MAX
+        || Regex::new(&wrong_row)
+            .expect("a pattern")
+            .is_match(&run.terminal);
+    is_at_node
+        && last.is_none_or(|last| {
+            last["position"].is_null() || last["position"] == sentence.count("step")
         })
 }

@@ -88,7 +88,7 @@ fn has_long_outage_after_sequence(run: &Run) -> bool {
 fn has_step_after_failure(run: &Run) -> bool {
     let mut steps = run.raw.steps().into_iter();
 
-    run.terminal.contains("These steps led to the failure")
+    run.terminal.contains("these steps led to the failure")
         && steps.any(|step| {
             !step["position"].is_null() && number(&step["time_ns"]) > faults::failed_by_ns(run)
         })

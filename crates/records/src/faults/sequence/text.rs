@@ -215,6 +215,25 @@ impl fmt::Display for Sequence {
     }
 }
 
+impl Step {
+    /// Returns the text form with the names of nodes in place of their roles: `cut n2`. A role without a node stays.
+    pub fn text_with(&self, node_of: impl Fn(Role) -> Option<String>) -> String {
+        let roles = self.roles();
+
+        let mut text = String::new();
+        for piece in self.to_string().split_inclusive([' ', '+']) {
+            let word = piece.trim_end_matches([' ', '+']);
+            let role = roles.iter().find(|role| role.to_string() == word);
+            text += role
+                .and_then(|role| node_of(*role))
+                .as_deref()
+                .unwrap_or(word);
+            text += &piece[word.len()..];
+        }
+        text
+    }
+}
+
 impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

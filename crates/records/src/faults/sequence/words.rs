@@ -4,10 +4,21 @@ use std::collections::BTreeSet;
 
 use super::{Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step};
 
+/// Returns the name of the node that had a role in a step, given with its position from 1. `None` if that is unknown.
+type NodeOf<'a> = &'a dyn Fn(usize, &Step, Role) -> Option<String>;
+
 impl Sequence {
     /// Returns one sentence for each step, such as `Cut off follower B.` Without `has_leader`, nodes have only letters.
     pub fn sentences(&self, has_leader: bool) -> Vec<String> {
+        self.sentences_with(has_leader, &|_, _, _| None)
+    }
+
+    /// Does the same with the names of the nodes that have played the roles: `Cut off follower n2.`
+    pub fn sentences_with(&self, has_leader: bool, node_of: NodeOf<'_>) -> Vec<String> {
         let mut narrator = Narrator {
+            node_of,
+            steps: &self.steps,
+            position: 0,
             has_leader,
             knows_roles: has_leader,
             introduced: BTreeSet::new(),
@@ -21,6 +32,10 @@ impl Sequence {
 }
 
 struct Narrator<'a> {
+    node_of: NodeOf<'a>,
+    steps: &'a [Step],
+    /// Position of the current step, from 1.
+    position: usize,
     has_leader: bool,
     /// False once another node may lead than at the start.
     knows_roles: bool,
@@ -32,6 +47,7 @@ struct Narrator<'a> {
 
 impl<'a> Narrator<'a> {
     fn sentence(&mut self, step: &'a Step) -> String {
+        self.position += 1;
         match step {
             Step::Block(means, links) => self.block(*means, links),
             Step::Heal => {
@@ -72,11 +88,13 @@ impl<'a> Narrator<'a> {
         if let (Means::Cut, Links::Around(nodes)) = (means, links)
             && let Some((Means::Cut, Links::Around(before))) = earlier
         {
-            return format!(
-                "Cut off {} instead of {}",
-                self.nodes(nodes),
-                self.nodes(before)
-            );
+            let now = self.nodes(nodes);
+
+            // The role `leader` may have gone to another node since then.
+            if before.listed().contains(&Role::Leader) {
+                return format!("Cut off {now}, and restore all other links");
+            }
+            return format!("Cut off {now} instead of {}", self.nodes(before));
         }
 
         let place = match links {
@@ -129,18 +147,23 @@ impl<'a> Narrator<'a> {
 
     /// Names a node. The first mention of a letter has the node's role too.
     fn node(&mut self, role: Role) -> String {
-        let letter = match role {
-            Role::Named(letter) => letter,
-            Role::Leader if self.has_leader => return "the current leader".into(),
-            Role::Leader => return "a node of the majority".into(),
+        let name = (self.node_of)(self.position, &self.steps[self.position - 1], role);
+        let Role::Named(letter) = role else {
+            return match (name, self.has_leader) {
+                (Some(name), true) => format!("leader {name}"),
+                (Some(name), false) => name,
+                (None, true) => "the current leader".into(),
+                (None, false) => "a node of the majority".into(),
+            };
         };
 
+        let name = name.unwrap_or_else(|| letter.to_string());
         if !self.introduced.insert(letter) || !self.knows_roles {
-            letter.to_string()
+            name
         } else if letter == Letter::A {
-            format!("leader {letter}")
+            format!("leader {name}")
         } else {
-            format!("follower {letter}")
+            format!("follower {name}")
         }
     }
 }

@@ -3,6 +3,7 @@
 //! The module `accounts` builds it from the files of a run. A failure takes it along into the journal, so every list here has a
 //! limit. Times are nanoseconds since the run began, and nodes have the names that readers see.
 
+mod frames;
 mod outline;
 mod requests;
 mod scene;
@@ -15,13 +16,14 @@ use sandbox_types::disk::LostChange;
 use serde::{Deserialize, Serialize};
 
 use crate::Format;
-use crate::faults::sequence::Sequence;
+use crate::faults::sequence::{self, Sequence};
 use crate::result::failure::{Detection, Symptom};
 use crate::run::cores::Period;
 use crate::run::stacks::Dump;
 use console::exit::Error;
 use stdx::files;
 
+pub use frames::{Condition, FirstWrong, Frame, Frames, NodeFrame, Part};
 pub use requests::{FailedRequest, Request};
 pub use scene::{Cut, NodeState, Scene, State};
 pub use setup::{CommandSetup, Load, NodeSetup, Setup};
@@ -48,8 +50,9 @@ pub struct Account {
     /// The last sequence that began before the failure was certain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<PlayedSequence>,
-    /// The last starts and ends of nodes before the failure was certain.
-    pub processes: Vec<ProcessChange>,
+    /// The steps or faults that are nearest to the first wrong state, each with the state that followed it.
+    #[serde(default, skip_serializing_if = "Frames::is_empty")]
+    pub frames: Frames,
     /// Power losses that took something before the failure was certain, the likeliest suspect first.
     pub losses: Vec<PowerLoss>,
     /// HTTP requests that faults hit before the failure was certain, the likeliest suspect first.
@@ -294,15 +297,11 @@ pub struct PlayedSequence {
     pub later_steps: usize,
 }
 
-/// A start or an end of a node.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ProcessChange {
-    /// Its time.
-    pub at_ns: u64,
-    /// The node.
-    pub node: String,
-    /// True for a start.
-    pub is_up: bool,
+impl PlayedSequence {
+    /// Returns the node of a letter. `None` if no step has given the letter to a node.
+    pub fn node_of(&self, role: sequence::Role) -> Option<String> {
+        self.nodes.get(&role.to_string()).cloned()
+    }
 }
 
 /// A power loss of one node that took something.
