@@ -114,8 +114,10 @@ fn stored_an_upgrade_that_cannot_finish_is_refused_or_named() {
     let flags = format!("{THREE_NODES} --nemesis none --time 2 --upgrade-to /bin/false");
     system
         .stored("unfinished-upgrade", &flags)
-        .expect(4, &["the upgrade did not finish, it reached 0 of 3 nodes"])
+        .expect(4, &["n2 was upgraded to /bin/false"])
         .expect_failures(&["crash: exited with 1"]);
+    let verdict = crate::runner::read(system.0.path(), "verdict.json");
+    assert!(verdict.contains("the upgrade did not finish, it reached 0 of 3 nodes"));
 }
 
 #[test]

@@ -55,7 +55,7 @@ fn stored_a_cluster_without_one_shard_has_not_recovered() {
 
 #[test]
 fn stored_a_shard_may_come_back_late() {
-    check("late-shard", "late-shard", 1, "", 0).expect(0, &["ok kept"]);
+    check("late-shard", "late-shard", 1, "", 0).expect(0, &["ok durability"]);
 }
 
 #[test]

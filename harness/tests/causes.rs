@@ -102,7 +102,8 @@ fn live_a_recovery_waits_for_the_restart_after_a_late_crash() {
     let flags = "--schedule kill.toml --crash-model process --restart-crashed --time 1";
 
     let (said, _) = failed(run(folder.path(), script, "", flags), 4, "nodes");
-    assert!(said.contains("ok recovery"), "{said}");
+    let passed = said.lines().find(|line| line.starts_with("  ok "));
+    assert!(passed.is_some_and(|it| it.contains("recovery")), "{said}");
 }
 
 #[test]

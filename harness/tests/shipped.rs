@@ -12,7 +12,7 @@ use crate::runner::{self, HARNESS, NODE};
 const AT_ONCE: usize = 4;
 
 /// Words with which checks say that too little happened.
-const TOO_LITTLE: [&str; 4] = ["?? enough:", "too little", "too few", "nobody read"];
+const TOO_LITTLE: [&str; 4] = ["?? evidence:", "too little", "too few", "nobody read"];
 
 /// Systems that `scripts/install-databases` cannot install. They are tested where they are installed.
 const OPTIONAL: [&str; 2] = ["cockroachdb", "tidb"];

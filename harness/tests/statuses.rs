@@ -21,7 +21,8 @@ fn system(invariants: &str, pointers: &str) -> TempDir {
 fn stored_equal_digests_pass_and_a_pointer_to_nothing_is_named() {
     let system = system("['V02', 'V12']", "digest = '/content'\nvote = '/none'");
 
-    stored(system.path(), "equal-digests", FLAGS).expect(0, &["the invariant V02 (no node"]);
+    stored(system.path(), "equal-digests", FLAGS)
+        .expect(0, &["the invariant V02, one vote per term (no node"]);
 }
 
 #[test]

@@ -149,7 +149,7 @@ fn stored_a_lost_write_comes_first_although_only_one_node_answers_reads() {
         .stdout;
     let first = said.lines().nth(1).unwrap_or_default();
     assert!(
-        first.starts_with("  XX kept: ") && first.contains("n1, n3"),
+        first.starts_with("  XX kept (durability): ") && first.contains("n1, n3"),
         "{said}"
     );
     assert!(

@@ -8,13 +8,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde_json::Value;
 
-use crate::terminal::{Colour, paint, width};
+use crate::terminal::{Colour, paint, screen_width, width};
 use crate::{program, secrets};
 
 /// Moves to the start of the line, and erases it.
 const ERASE: &str = "\r\x1b[K";
 
-/// Most characters in a line of a summary.
+/// Most characters in a line of a summary, unless a screen has another width.
 pub const LONGEST_LINE: usize = 160;
 
 /// True while the last line of the terminal is a [`status`].
@@ -34,37 +34,49 @@ pub fn line(words: Arguments<'_>) {
     let _ = writeln!(std::io::stdout(), "{}", shown(&words.to_string()));
 }
 
-/// Prints a text on standard output, in lines of at most [`LONGEST_LINE`] characters.
+/// Prints a text on standard output, in lines that fit the screen.
 pub fn paragraph(text: &str) {
+    let width = screen_width(std::io::stdout()).unwrap_or(LONGEST_LINE);
     erase_status();
-    let _ = writeln!(std::io::stdout(), "{}", wrapped(&shown(text)));
+    let _ = writeln!(std::io::stdout(), "{}", wrapped(&shown(text), width));
 }
 
 /// Does the same on standard error.
 pub fn complain_in_paragraph(text: &str) {
+    let width = screen_width(std::io::stderr()).unwrap_or(LONGEST_LINE);
     erase_status();
-    let _ = writeln!(std::io::stderr(), "{}", wrapped(&shown(text)));
+    let _ = writeln!(std::io::stderr(), "{}", wrapped(&shown(text), width));
 }
 
-/// Breaks a line, if possible between clauses, and indents its further parts.
-fn wrapped(line: &str) -> String {
+/// Breaks a line between words, and indents its further parts. A word that is too long stays whole, because it may be a path to copy.
+pub fn wrapped(line: &str, width: usize) -> String {
     let depth = line.len() - line.trim_start_matches(' ').len();
-    let indent = " ".repeat(depth.min(LONGEST_LINE / 2) + 4);
+    let indent = " ".repeat((depth + 4).min(width / 2));
 
-    let mut lines = String::new();
-    let mut rest = line;
-    let mut room = LONGEST_LINE;
-    while let Some((limit, _)) = rest.char_indices().nth(room) {
-        let fitting = &rest[..limit];
-        let gap = ["; ", ", ", " "].into_iter().find_map(|gap| {
-            let end = fitting.rfind(gap)? + gap.len();
+    // Only wide lines have the room to keep clauses together.
+    let clause_ends: &[&str] = if width < LONGEST_LINE {
+        &[]
+    } else {
+        &["; ", ", "]
+    };
+
+    let mut lines = line[..depth].to_owned();
+    let mut rest = &line[depth..];
+    let mut room = width.saturating_sub(depth);
+    while let Some((limit, first_excess)) = rest.char_indices().nth(room) {
+        // The space at a break needs no room.
+        let fitting = &rest[..limit + first_excess.len_utf8()];
+        let clause_end = clause_ends.iter().find_map(|gap| {
+            let end = fitting.rfind(gap)? + 1;
             (end > limit / 3).then_some(end)
         });
+        let Some(end) = clause_end.or(fitting.rfind(' ')).or(rest.find(' ')) else {
+            break;
+        };
 
-        let (first, later) = rest.split_at(gap.unwrap_or(limit));
-        lines.extend([first.trim_end(), "\n", &indent]);
-        rest = later;
-        room = LONGEST_LINE - indent.len();
+        lines.extend([rest[..end].trim_end(), "\n", &indent]);
+        rest = rest[end..].trim_start_matches(' ');
+        room = width - indent.len();
     }
     lines + rest
 }
@@ -126,19 +138,24 @@ pub fn shown(text: &str) -> Cow<'_, str> {
 
 #[test]
 fn a_wrapped_text_keeps_its_words_in_short_lines() {
-    for word in ["a ", "größe, ", "one clause; ", "値"] {
-        for count in [0, 1, 80, 81, 160, 161, 500] {
-            let text = format!("  {}", word.repeat(count));
-            let lines = wrapped(&text);
+    for width in [20, 80, LONGEST_LINE] {
+        for word in ["a ", "größe, ", "one clause; "] {
+            for count in [0, 1, 9, 10, 39, 40, 79, 80, 500] {
+                let text = format!("  {}", word.repeat(count).trim_end());
+                let lines = wrapped(&text, width);
 
-            assert!(
-                lines
-                    .lines()
-                    .all(|line| line.chars().count() <= LONGEST_LINE),
-                "{lines}"
-            );
-            assert_eq!(lines.replace([' ', '\n'], ""), text.replace(' ', ""));
-            assert_eq!(lines == text, text.chars().count() <= LONGEST_LINE);
+                let fits = |line: &str| line.chars().count() <= width;
+                assert!(lines.lines().all(fits), "{lines}");
+                assert!(lines.split_whitespace().eq(text.split_whitespace()));
+                assert_eq!(lines == text, fits(&text));
+            }
         }
     }
+}
+
+#[test]
+fn a_word_that_is_wider_than_the_screen_stays_whole() {
+    let lines = wrapped("see results/latest/report.html for more", 12);
+    assert_eq!(lines, "see\n    results/latest/report.html\n    for more");
+    assert_eq!(wrapped("  a b", 1), "  a\nb");
 }

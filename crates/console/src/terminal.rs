@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::io::IsTerminal;
+use std::os::fd::{AsFd, AsRawFd as _};
 use std::sync::LazyLock;
 
 use regex::bytes::Regex;
@@ -40,7 +41,18 @@ pub fn without_controls(text: &[u8]) -> Cow<'_, [u8]> {
 
 /// Returns the width in columns of the terminal on standard error. `None` if it is not a terminal.
 pub fn width() -> Option<usize> {
-    use std::os::fd::AsRawFd;
+    width_of(std::io::stderr())
+}
+
+/// Returns the width at which to wrap the text on a stream: `COLUMNS`, or else that of its terminal. `None` stands for a log or a
+/// pipe, in which scripts search for whole sentences.
+pub fn screen_width(stream: impl AsFd) -> Option<usize> {
+    let columns = std::env::var("COLUMNS").unwrap_or_default();
+    let given = columns.parse().ok().filter(|columns| *columns > 0);
+    given.or_else(|| width_of(stream))
+}
+
+fn width_of(stream: impl AsFd) -> Option<usize> {
     nix::ioctl_read_bad!(window_size, libc::TIOCGWINSZ, libc::winsize);
     let mut size = libc::winsize {
         ws_row: 0,
@@ -50,7 +62,7 @@ pub fn width() -> Option<usize> {
     };
     // SAFETY: the kernel writes one `winsize` through the pointer, which is valid during the call.
     #[allow(unsafe_code)]
-    let asked = unsafe { window_size(std::io::stderr().as_raw_fd(), &mut size) };
+    let asked = unsafe { window_size(stream.as_fd().as_raw_fd(), &mut size) };
     asked
         .ok()
         .map(|_| usize::from(size.ws_col))

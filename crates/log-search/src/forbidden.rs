@@ -14,7 +14,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::{Lines, Log, Patterns, Place, Reach, Span, quote_with_place, signs};
+use crate::{Lines, Log, Patterns, Place, Reach, Span, fatal, quote_with_place, signs};
 use console::pattern::Pattern;
 use console::spelling::joins_digits;
 use console::terminal::without_controls;
@@ -103,10 +103,11 @@ pub struct Notable {
     kinds: Kinds,
     reports: usize,
     clues: BTreeSet<String>,
+    fatal: fatal::Distinct,
 }
 
 impl Notable {
-    /// Returns true for the first forbidden line of each kind, and for the first line of each clue.
+    /// Returns true for the first forbidden or fatal line of each kind, and for the first line of each clue.
     pub fn is_new(&mut self, line: &[u8], patterns: &Patterns) -> bool {
         let mut is_new = false;
         for (name, pattern) in &patterns.clues {
@@ -114,6 +115,7 @@ impl Notable {
         }
 
         let line = &*without_controls(line);
+        is_new |= self.fatal.add(line, patterns);
         match Rule::of(line, patterns) {
             None => is_new,
             // Reports differ only in their traces.
@@ -204,7 +206,7 @@ impl Variants {
 }
 
 /// Returns the letters of a line, without the words that have digits.
-fn shape(line: &str) -> String {
+pub(super) fn shape(line: &str) -> String {
     let pieces = line.split_inclusive(|letter| !joins_digits(letter));
     let without_numbers = pieces.map(|piece| {
         if piece.contains(char::is_numeric) {

@@ -7,6 +7,7 @@
 
 mod choice;
 mod command_search;
+mod fatal;
 mod forbidden;
 mod last_words;
 mod of_command;
@@ -27,6 +28,7 @@ use crate::choice::Candidates;
 use console::pattern::Pattern;
 use records::run::cause::{LogLine, Sign, Status};
 
+pub use crate::fatal::fatal_lines;
 pub use crate::forbidden::forbidden_lines;
 pub use crate::of_command::take_place;
 pub use crate::place::Place;

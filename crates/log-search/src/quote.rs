@@ -38,6 +38,14 @@ static TRACE: LazyLock<Regex> = LazyLock::new(|| {
 static EXCEPTION: LazyLock<Regex> =
     LazyLock::new(|| any(&[r"^(?:[\w$]+\.)+[\w$]*(?:Exception|Error|Throwable)\b"]));
 
+/// Quotes a line without the lines that follow it.
+pub(super) fn alone(line: &str) -> String {
+    match of_json(line) {
+        Some((level, message)) => cut(format!("{level} {message}").trim()),
+        None => cut(line),
+    }
+}
+
 /// Quotes the line at which `lines` stands. Returns the quote, and the same without time and level.
 /// Paths in the run folder lose that long beginning.
 pub(super) fn at(lines: &mut Lines, folder: &Path) -> Option<(String, String)> {

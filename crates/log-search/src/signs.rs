@@ -273,6 +273,13 @@ pub(super) fn meaning(line: &[u8], patterns: &Patterns) -> Meaning {
     }
 }
 
+/// Returns true for a line with the level fatal, critical or worse, unless it is harmless or concerns only one session.
+pub(super) fn has_fatal_level(line: &[u8], patterns: &Patterns) -> bool {
+    matches!(level(line), Some((Level::Fatal | Level::Panic, _)))
+        && !OF_A_SESSION.is_match(line)
+        && !patterns.is_harmless(line)
+}
+
 /// Returns true for the reports that a sanitizer calls warnings, although it then fails the program.
 pub(super) fn is_sanitizers_warning(line: &[u8]) -> bool {
     static WARNING: LazyLock<Regex> =

@@ -43,6 +43,7 @@ pub(crate) const RUN_FILES: &[&str] = &[
     crate::SYSTEM,
     crate::COMPOSE,
     crate::DEBUG_LOG,
+    campaign::OFFERED,
     build::FILE,
     inspection::FILE,
     inspection::DISK_CALLS,
@@ -80,6 +81,8 @@ pub enum Kind {
     Schedule,
     RecallTable,
     Junit,
+    /// The offered known entries. They become the user's with the first reason.
+    Offered,
     /// The link to the newest run.
     Latest,
     /// A file whose content says nothing, so that any existing file is the user's.
@@ -113,6 +116,7 @@ impl Kind {
                 metadata.is_file() && metadata.len() == 0
                     || start.contains(r#"<testsuitesname="ordeal""#)
             }
+            Kind::Offered => metadata.is_file() && is_untouched_offer(path),
             Kind::Latest => leads_to_run(path),
             Kind::Unmarked => false,
         }
@@ -143,6 +147,14 @@ fn start_without_spaces(path: &Path) -> String {
     // A file that cannot be read stays the user's.
     let _ = File::open(path).and_then(|file| file.take(1024).read_to_end(&mut start));
     String::from_utf8_lossy(&start).split_whitespace().collect()
+}
+
+fn is_untouched_offer(path: &Path) -> bool {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let mut reasons = text
+        .lines()
+        .filter(|line| line.trim_start().starts_with("reason"));
+    text.starts_with(campaign::OFFERED_HEADING) && reasons.all(|line| line == r#"reason = """#)
 }
 
 fn has_format_and(path: &Path, list: &str) -> bool {

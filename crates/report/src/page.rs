@@ -89,7 +89,7 @@ fn assemble(data: &Data<'_>, embedded: impl FnOnce() -> (Html, Vec<String>)) -> 
             "Inside the nodes",
             sections::whitebox(data, &mut left_out),
         ),
-        ("sometimes", "Rare situations", sections::sometimes(data)),
+        ("sometimes", "Coverage points", sections::sometimes(data)),
         ("clients", "Clients", sections::clients(data, &mut left_out)),
     ]
     .into_iter()

@@ -4,12 +4,19 @@ use maud::{Html, html};
 
 use console::counts::counted;
 use console::markdown;
-use records::run::stacks::{self, Dump, Group};
+use records::run::stacks::{self, Dump, Group, Occasion};
 
 pub use verdict::accounts::stacks::of_run;
 
 /// Most frames of a stack in one line.
 const FRAMES_IN_LINE: usize = 5;
+/// Most stacks of a node below a failure.
+const MOST_BUSY: usize = 3;
+/// Parts of the names of calls in which a thread or a goroutine waits for a request, a timer or a child.
+const WAITS_FOR_WORK: &str =
+    "poll select accept recv sleep pause wait4 waitid waitpid sigwait sigtimedwait sigsuspend";
+/// The same for calls in which it waits until another thread wakes it. A wait for a lock is not among them.
+const WAITS_FOR_THREAD: &str = "park cond notifylist object.wait waitgroup";
 
 /// Returns a heading for each dump, and an indented line for each stack.
 pub fn lines(dumps: &[Dump]) -> Vec<String> {
@@ -22,6 +29,33 @@ pub fn lines(dumps: &[Dump]) -> Vec<String> {
         lines.push(format!("   {}", rest(dump)));
     }
     lines
+}
+
+/// Leaves out the idle threads, and the dumps that have no others. In a node that is `silent`, a wait for another thread may be the hang.
+pub(crate) fn without_idle(mut dumps: Vec<Dump>, silent: &[&str]) -> Vec<Dump> {
+    for dump in &mut dumps {
+        if matches!(dump.occasion, Occasion::Crash(_)) {
+            continue;
+        }
+
+        let count = dump.groups.len();
+        let is_silent = silent.contains(&dump.node.as_str());
+        dump.groups.retain(|group| {
+            !waits_in(group, WAITS_FOR_WORK) && (is_silent || !waits_in(group, WAITS_FOR_THREAD))
+        });
+        dump.groups.truncate(MOST_BUSY);
+        dump.omitted = dump.omitted.saturating_add(count - dump.groups.len());
+    }
+
+    dumps.retain(|dump| !dump.groups.is_empty());
+    dumps
+}
+
+fn waits_in(group: &Group, calls: &str) -> bool {
+    group.frames.first().is_some_and(|innermost| {
+        let function = innermost.function.to_ascii_lowercase();
+        calls.split(' ').any(|call| function.contains(call))
+    })
 }
 
 /// Returns markup for a page. It is empty without dumps.
@@ -92,7 +126,7 @@ mod tests {
     use sandbox_types::stacks::Missing;
 
     use super::*;
-    use records::run::stacks::{Frame, Kind, Occasion};
+    use records::run::stacks::{Frame, Kind};
     use verdict::fixture;
 
     fn group(kind: Kind, name: &str, functions: &str) -> Group {
@@ -143,6 +177,23 @@ mod tests {
                 "   stacks.txt has the whole stacks, and 1 other.",
             ]
         );
+    }
+
+    #[test]
+    fn only_threads_that_may_be_stuck_are_busy() {
+        let stacks = ["epoll_wait main", "park worker", "pthread_mutex_lock save"];
+        let groups = stacks.map(|calls| group(Kind::Thread, "db", calls));
+        let busy = |occasion, groups: &[Group], silent: &[&str]| {
+            lines(&without_idle(shown(occasion, groups.into()), silent)).join("\n")
+        };
+
+        let answering = busy(Occasion::Standstill, &groups, &[]);
+        assert!(answering.contains("mutex_lock") && !answering.contains("park"));
+        let silent = busy(Occasion::FailedRecovery, &groups, &["n1"]);
+        assert!(silent.contains("park") && !silent.contains("epoll_wait"));
+
+        assert_eq!(busy(Occasion::Standstill, &groups[..2], &[]), "");
+        assert!(busy(Occasion::Crash(11), &groups, &[]).contains("epoll_wait"));
     }
 
     #[test]

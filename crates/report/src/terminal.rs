@@ -8,20 +8,23 @@ use sandbox_types::disk::LOST_PAGE;
 
 use crate::account::{core, request_words, words};
 use crate::crash_state::{self, Coverage, FailedCopy};
+use crate::sections::labels;
 use crate::{Run, document, frames, sequence, stacks};
 use console::exit::RunVerdict;
 use console::program;
-use console::stdout::shown;
-use console::terminal::{Colour, paint};
+use console::stdout::{shown, wrapped};
+use console::terminal::{Colour, paint, screen_width};
 use records::result::account::{Account, Kind, Role};
 use records::result::checks::CheckVerdict;
 use records::result::failure::Detection;
 use records::result::failure::Failure;
 use records::result::liveness::Liveness;
 use records::run::injection::FaultCounts;
+use records::run::stacks::Dump;
 use stdx::sparse_files::disk_use;
 use verdict::accounts::{self, losses};
 use verdict::checks::{catalogue, plain};
+use verdict::failures::Class;
 
 /// Size of the nodes' data and evidence above which the verdict says how to save that space.
 const LARGE_BYTES: u64 = 150_000_000;
@@ -34,12 +37,18 @@ const LINE: usize = 95;
 /// Number of frames that it gets in any case, and of its operations beside them.
 const FEWEST_FRAMES: usize = 4;
 const OPERATIONS_BESIDE_FRAMES: usize = 3;
+/// Labels of the lines that users copy. A line break would split their command or path.
+const TO_COPY: [&str; 4] = ["report:", "shrink:", "repeat:", "replay:"];
 
-/// Prints the verdict, the result of each check, and the path of the report.
+/// Prints the verdict. After a failure that is the failure and the next commands, and otherwise the result of each check.
 pub fn print(run: &Run, folder: &Path) {
+    let mut out = Screen {
+        out: &mut std::io::stdout().lock(),
+        width: screen_width(std::io::stdout()),
+    };
     // Printing fails if the reader has closed the pipe. The verdict is also in its file and in the
     // exit code.
-    let _ = write_verdict(run, folder, &mut std::io::stdout().lock());
+    let _ = write_verdict(run, folder, &mut out);
 }
 
 /// Says when the failure of an account showed, and under which fault.
@@ -48,7 +57,16 @@ pub fn detection_of(account: &Account) -> Option<String> {
     (detection.kind != Kind::Other).then(|| words::clause(detection))
 }
 
-pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {
+/// Returns the verdict as a screen of this width shows it.
+#[cfg(test)]
+pub(crate) fn text(run: &Run, folder: &Path, width: Option<usize>) -> String {
+    let mut bytes = Vec::new();
+    let out = &mut bytes;
+    write_verdict(run, folder, &mut Screen { out, width }).unwrap();
+    String::from_utf8(bytes).unwrap()
+}
+
+fn write_verdict(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::io::Result<()> {
     let (word, colour) = match run.verdict {
         RunVerdict::Valid => ("VALID", Colour::Good),
         RunVerdict::Invalid => ("INVALID", Colour::Bad),
@@ -57,7 +75,7 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         RunVerdict::NodeFailed => ("NODE FAILED", Colour::Bad),
         RunVerdict::Aborted(_) => ("FAILED", Colour::Bad),
     };
-    writeln!(out, "{}", paint(word, colour))?;
+    writeln!(out.out, "{}", paint(word, colour))?;
     for note in &run.notes {
         line(out, &format!("  {note}"))?;
     }
@@ -65,21 +83,41 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         line(out, &format!("  {}", crate::planted(&run.plan, run.valid)))?;
     }
     write_checks(run, folder, out)?;
-    for text in stacks::lines(&stacks::of_run(run)) {
+    for text in stacks::lines(&telling_stacks(run)) {
         line(out, &format!("  {text}"))?;
     }
+    if let Some(tested) = crate::program::tested_states(run) {
+        line(out, &format!("  tested: {tested}"))?;
+    }
+    if run.valid != Valid::No {
+        write_extent(run, folder, out)?;
+    }
+    write_next_commands(run, folder, out)
+}
+
+fn telling_stacks(run: &Run) -> Vec<Dump> {
+    let dumps = stacks::of_run(run);
+    if run.valid != Valid::No {
+        return dumps;
+    }
+
+    let unrecovered = run
+        .detections
+        .iter()
+        .filter(|it| it.kind == Kind::NoRecovery);
+    let silent = Vec::from_iter(unrecovered.filter_map(|it| it.node.as_deref()));
+    stacks::without_idle(dumps, &silent)
+}
+
+/// Says how much a run without a failure has tested.
+fn write_extent(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::io::Result<()> {
     let FaultCounts {
         injected,
         with_effect,
     } = FaultCounts::of(&run.injections);
     if !run.plan.runs_one_program() {
-        writeln!(
-            out,
-            "  faults: {injected} injected, {with_effect} with a measured effect"
-        )?;
-    }
-    if let Some(tested) = crate::program::tested_states(run) {
-        line(out, &format!("  tested: {tested}"))?;
+        let faults = format!("  faults: {injected} injected, {with_effect} with a measured effect");
+        line(out, &faults)?;
     }
     if let Some(sequences) = sequence::of_injections(&run.injections) {
         line(out, &format!("  played: {sequences}"))?;
@@ -91,14 +129,17 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
     let spare = verdict::keep::spare_bytes(folder);
     if run.verdict == RunVerdict::Valid && spare > LARGE_BYTES {
         let all = disk_use(folder);
-        writeln!(
-            out,
+        let size = format!(
             "  size: {} with --keep all, {} with --keep failed",
             crate::units::bytes(all),
             crate::units::bytes(all.saturating_sub(spare))
-        )?;
+        );
+        line(out, &size)?;
     }
+    Ok(())
+}
 
+fn write_next_commands(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::io::Result<()> {
     let report = folder.join(records::REPORT);
     // A path that is not valid UTF-8 must be quoted, or users could not paste it into a shell.
     let report = match report.to_str() {
@@ -106,11 +147,25 @@ pub(super) fn write_verdict(run: &Run, folder: &Path, out: &mut impl Write) -> s
         None => program::quoted_path(&report),
     };
     line(out, &format!("  report: {report}"))?;
-    line(out, &format!("  repeat: {}", run.plan.origin.command))
+
+    let mut repeat = format!("  repeat: {}", run.plan.origin.command);
+    if !run.detections.is_empty() && !run.plan.runs_one_program() {
+        let (ordeal, directory) = (program::name(), program::quoted_path(folder));
+        line(out, &format!("  shrink: {ordeal} shrink {directory}"))?;
+
+        // A command cannot be wrapped, so a replay stands for a command that is wider than the screen.
+        if out
+            .width
+            .is_some_and(|width| repeat.chars().count() > width)
+        {
+            repeat = format!("  repeat: {ordeal} --replay {directory}");
+        }
+    }
+    line(out, &repeat)
 }
 
-/// Prints the result of each check. A failure appears once, below the check that shows it best.
-fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Result<()> {
+/// Prints the results of the checks. A failure appears once, below the check that shows it best.
+fn write_checks(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::io::Result<()> {
     let first = run.detections.first();
     let events: Vec<(&Failure, &Detection)> = run
         .failures
@@ -138,16 +193,19 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
     if run.plan.runs_one_program() {
         verdicts.retain(|verdict| crate::program::concerns_user(verdict));
     }
+    let mut passed = Vec::new();
+    if run.valid == Valid::No {
+        passed.extend(verdicts.extract_if(.., |verdict| mark(verdict) == "ok"));
+        verdicts.retain(|verdict| matters_beside_failure(run, verdict));
+    }
     verdicts.sort_by_key(|verdict| !first.is_some_and(|first| first.is_of(verdict)));
 
     for verdict in verdicts {
         let own = shown_by(verdict);
         let (summary, mut lines) =
             heading(run, verdict, own.first().map(|(_, detection)| *detection));
-        line(
-            out,
-            &format!("  {} {}: {summary}", mark(verdict), verdict.checker),
-        )?;
+        let label = labels(run, &[verdict]);
+        line(out, &format!("  {} {label}: {summary}", mark(verdict)))?;
 
         let mut shown = Vec::from_iter(own.iter().map(|(_, detection)| *detection));
         shown.extend(further_states(run, verdict, &shown));
@@ -189,18 +247,30 @@ fn write_checks(run: &Run, folder: &Path, out: &mut impl Write) -> std::io::Resu
 
         let is_witness =
             |other: &mut &CheckVerdict| own.iter().any(|(failure, _)| has_seen(other, failure));
-        let witnesses: Vec<&str> = repeats
-            .extract_if(.., is_witness)
-            .map(|other| other.checker.as_str())
-            .collect();
+        let witnesses = Vec::from_iter(repeats.extract_if(.., is_witness));
         if !witnesses.is_empty() {
-            line(
-                out,
-                &format!("  XX {}: the same failure", witnesses.join(", ")),
-            )?;
+            let labels = labels(run, &witnesses);
+            line(out, &format!("  XX {labels}: the same failure"))?;
         }
     }
+
+    if !passed.is_empty() {
+        line(out, &format!("  ok {}", labels(run, &passed)))?;
+    }
     Ok(())
+}
+
+/// Returns false for a result that only follows from the failure, or that has nothing to do with it. The report has all results.
+fn matters_beside_failure(run: &Run, verdict: &CheckVerdict) -> bool {
+    match verdict.valid {
+        Valid::No => true,
+        Valid::Unknown => run.doubtful_checks.contains(&verdict.checker),
+        Valid::Yes => {
+            let mut classes = run.failures.iter().map(|failure| failure.symptom.class);
+            verdict.checker == catalogue::AVAILABILITY.name
+                && classes.any(|class| matches!(class, Class::Outage | Class::NoRecovery))
+        }
+    }
 }
 
 /// Returns a detection for each failed crash state that `shown` lacks. A kill and a power loss can show two bugs with one key.
@@ -300,8 +370,7 @@ fn summary(run: &Run, verdict: &CheckVerdict, shown: Option<&Detection>) -> Stri
 
 fn mark(verdict: &CheckVerdict) -> &'static str {
     match verdict.valid {
-        // This check only reports figures, so it can neither pass nor fail.
-        Valid::Yes if verdict.checker == "availability" => "--",
+        Valid::Yes if catalogue::only_reports(verdict) => "--",
         // This one has found something that no promise rules out.
         Valid::Yes if Liveness::of([verdict]).unpromised().next().is_some() => "--",
         Valid::Yes => "ok",
@@ -391,8 +460,21 @@ fn remarks(account: &Account) -> Vec<String> {
     lines
 }
 
+/// Where the verdict goes.
+struct Screen<'a> {
+    out: &'a mut dyn Write,
+    /// `None` for a log or a pipe, whose lines stay whole.
+    width: Option<usize>,
+}
+
 /// Prints a line. It can contain keys, names and errors from outside, so it is made safe for
 /// terminals.
-fn line(out: &mut impl Write, text: &str) -> std::io::Result<()> {
-    writeln!(out, "{}", shown(text))
+fn line(screen: &mut Screen<'_>, text: &str) -> std::io::Result<()> {
+    let text = shown(text);
+    let label = text.trim_start().split(' ').next().unwrap_or_default();
+
+    match screen.width.filter(|_| !TO_COPY.contains(&label)) {
+        Some(width) => writeln!(screen.out, "{}", wrapped(&text, width)),
+        None => writeln!(screen.out, "{text}"),
+    }
 }

@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::time::SystemTime;
 
+use crate::checks::catalogue;
 use crate::repeats;
 use console::exit::RunVerdict;
 use records::plan::Plan;
@@ -61,6 +62,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
             .unwrap_or_default()
             .assertions,
         liveness: liveness(&verdict, &names),
+        fatal_lines: fatal_lines(&verdict, plan),
         unmet: verdict.unmet(),
         version: ending.as_ref().and_then(failures::first_version),
         template: template(ending, plan),
@@ -85,6 +87,13 @@ fn liveness(verdict: &VerdictFile, names: &NodeNames) -> Liveness {
         breach.words = names.in_sentence(&breach.words);
     }
     liveness
+}
+
+/// Returns what a valid verdict says about fatal and critical log lines. `None` if the logs had none.
+pub fn fatal_lines(verdict: &VerdictFile, plan: &Plan) -> Option<String> {
+    let name = catalogue::name_beside(catalogue::FATAL_LINES.name, &plan.contract.checks);
+    let check = verdict.verdicts.iter().find(|it| it.checker == name)?;
+    (verdict.verdict == RunVerdict::Valid).then(|| check.summary.clone())
 }
 
 fn template(ending: Option<RunEnd>, plan: &Plan) -> Option<String> {

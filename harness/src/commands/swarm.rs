@@ -308,6 +308,9 @@ pub fn print_gaps(summary: &Summary<'_>) {
     for (line, _) in report::unpromised(summary, &summary.runs) {
         stdout::paragraph(&format!("no failure: {line}"));
     }
+    if let Some(line) = summary.fatal_lines() {
+        stdout::paragraph(&format!("no failure: {line}"));
+    }
     for line in report::coverage_lines(summary.night) {
         stdout::paragraph(&line);
     }

@@ -22,6 +22,7 @@ pub(crate) fn ordeal() -> Command {
     let mut command = Command::new(HARNESS);
     command
         .env_remove("GITHUB_STEP_SUMMARY")
+        .env_remove("COLUMNS")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());

@@ -314,6 +314,6 @@ fn live_commands_run_beside_a_client_whose_checks_do_not_see_them() {
         let flags = format!(
             "--system db.toml --nodes 1 --nemesis none --time 6 --rate 200 --stop-on-violation --workload {workload}"
         );
-        suite.harness(&flags, 0, &["ok commands", "ok kept"]);
+        suite.harness(&flags, 0, &["ok commands", "ok durability"]);
     }
 }

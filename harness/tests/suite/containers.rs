@@ -37,9 +37,10 @@ volumes = ["./read:/opt/antithesis/test/v1/main/finally_read"]"#;
     let said = suite.run(
         "--nemesis kill --interval 0.5 --time 4",
         1,
-        &["was false in finally_read", "on reader", "ok commands"],
+        &["was false in finally_read", "on reader"],
     );
-    assert!(!said.contains("killed by faults"), "{said}");
+    assert!(!said.contains("XX commands") && !said.contains("?? commands"));
+    assert!(!suite.read("verdict.json").contains("killed by faults"));
     assert!(suite.read("nodes/commands.log").contains("1234 in /tmp"));
     suite.script("writer/serial_driver_write", "sleep 2");
     suite.run(

@@ -40,6 +40,30 @@ fn a_known_cause_of_an_assertion_does_not_hide_another() {
 }
 
 #[test]
+#[ignore = "a live run"]
+fn live_a_screen_gets_the_path_of_the_offered_entries_and_a_reason_protects_the_file() {
+    let suite = Suite::new("", &[("singleton_driver_a", "echo 'error: gone'; exit 1")]);
+    let on_screen = |more: &str| {
+        let flags = format!("--system db.toml {CALM} --repeat 2 {more}");
+        let mut command = crate::runner::command(suite.0.path(), &flags);
+        crate::runner::finish(command.env("COLUMNS", "100"))
+    };
+
+    let name = "results/offered-entries.toml";
+    let said = on_screen("").expect(1, &[name]).said;
+    assert!(!said.contains("[[known]]"), "{said}");
+
+    let offered = std::fs::read_to_string(suite.path(name)).expect("the entries");
+    let accepted = offered.replace("reason = \"\"", "reason = \"reported\"");
+    suite.write(name, &accepted, 0o644);
+    let outcome = on_screen(&format!("--known {name}"));
+    assert!(outcome.code != 1, "{}", outcome.said);
+
+    on_screen("").expect(1, &["[[known]]"]);
+    assert_eq!(std::fs::read_to_string(suite.path(name)).unwrap(), accepted);
+}
+
+#[test]
 fn stored_each_cause_is_one_failure_whichever_driver_meets_it() {
     let driver =
         "mkdir once 2>/dev/null && echo 'error: busy' || echo \"error: row $$ is gone\"; exit 1";

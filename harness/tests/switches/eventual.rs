@@ -59,8 +59,10 @@ fn stored_a_missing_write_is_unknown_if_an_interrupt_ended_the_wait() {
     fs::write(latest.join(records::ENDING), ending.to_string()).unwrap();
     fs::remove_file(latest.join(records::VERDICT)).unwrap();
 
-    run(store.path(), &format!("check {LATEST}"))
-        .expect(2, &["interrupted after its load had ended", "?? kept"]);
+    run(store.path(), &format!("check {LATEST}")).expect(
+        2,
+        &["interrupted after its load had ended", "?? durability"],
+    );
 }
 
 #[test]
@@ -70,7 +72,7 @@ fn stored_a_write_may_be_late_for_as_long_as_the_recovery_may_take() {
         &format!("{STALE_READS}\ncluster.recovers_within = 30"),
     );
 
-    stored(store.path(), "lagging-reads", WITHOUT_FAULTS).expect(0, &["ok kept"]);
+    stored(store.path(), "lagging-reads", WITHOUT_FAULTS).expect(0, &["ok durability"]);
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Collects the lines of all nodes' logs and of the commands' output that fail a run by themselves.
+//! Collects the lines of all nodes' logs and of the commands' output that fail a run by themselves, and the fatal lines that only get a remark.
 
 use std::ops::Range;
 
@@ -8,6 +8,7 @@ use log_search::{Log, Place};
 use records::faults;
 use records::node::NodeId;
 use records::run::cause::{Cause, Kind, LogLine, Sign, Site};
+use records::run::run_end::FatalLine;
 use records::run::{load, logs};
 use stdx::clock::nanos;
 
@@ -74,6 +75,11 @@ impl Diagnosis<'_> {
 
         self.add_reports_of_commands(&mut causes);
         causes
+    }
+
+    /// Returns the distinct lines that nodes have logged at the level fatal or critical.
+    pub fn fatal_lines(self) -> Vec<FatalLine> {
+        log_search::fatal_lines(self.0.addresses.folder(), &self.0.profile().log_patterns)
     }
 
     /// Adds what commands have printed or died of, unless `causes` has that already.

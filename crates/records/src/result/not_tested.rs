@@ -253,7 +253,8 @@ impl NotTested {
             ),
             NotTested::Unpromised { what, reason } => ("", what.clone(), reason),
             NotTested::Invariant { name } => {
-                ("the invariant ", name.to_string(), name.why_untested())
+                let named = format!("{name}, {}", name.property());
+                ("the invariant ", named, name.why_untested())
             }
             NotTested::IoErrors { reason } => ("", "I/O errors".into(), reason),
             NotTested::Scans => ("", "scans".into(), "the client lacks the verb scan"),

@@ -30,6 +30,20 @@ word_enum! {
 }
 
 impl StatusRule {
+    /// Names the property that it demands.
+    pub fn property(self) -> &'static str {
+        match self {
+            StatusRule::OneLeader => "election safety",
+            StatusRule::VoteStays => "one vote per term",
+            StatusRule::TermGrows => "monotonic term",
+            StatusRule::CommitGrows => "monotonic commit index",
+            StatusRule::AppliedGrows => "monotonic applied index",
+            StatusRule::SameState => "state machine safety",
+            StatusRule::SameMembers => "agreement on membership",
+            StatusRule::VotersCampaign => "only voters campaign",
+        }
+    }
+
     /// Names a violation of it.
     pub fn violation(self) -> &'static str {
         match self {

@@ -99,6 +99,9 @@ pub struct RunEnd {
     /// Reports of sanitizers and lines of `[log] never`: the first of each kind in each log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forbidden_lines: Vec<Cause>,
+    /// The distinct lines that nodes logged at the level fatal or critical, in the order of time.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fatal_lines: Vec<FatalLine>,
     /// Names of the system file's clues that a node has logged.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub clues: BTreeSet<String>,
@@ -165,6 +168,21 @@ pub struct RunEnd {
     pub command_setup: Option<CommandSetup>,
     /// Facts about the machine, as pairs of label and value.
     pub environment: Vec<(String, String)>,
+}
+
+/// First occurrence of a line with the level fatal or critical.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FatalLine {
+    /// Path of the log in the run's directory.
+    pub log: String,
+    /// Time of the line in nanoseconds since the run began. `None` if the harness had not noted it yet.
+    pub time_ns: Option<u64>,
+    pub text: String,
+}
+
+impl FatalLine {
+    /// Most lines that a run records.
+    pub const MOST: usize = 100;
 }
 
 /// First line of a log that matches a clue of the system file.

@@ -9,6 +9,10 @@ use serde::{Deserialize, Serialize};
 pub const JOURNAL: &str = "campaign.jsonl";
 /// File name of the copy of the known failures, which `ordeal merge` reads.
 pub const KNOWN: &str = "known.copy.toml";
+/// File name of the entries that a job offers for the known failures.
+pub const OFFERED: &str = "offered-entries.toml";
+/// First line of that file, by which Ordeal knows it as its own.
+pub const OFFERED_HEADING: &str = "# Ordeal offers these entries. To accept a failure, copy its entry into your file for --known, and give the reason.";
 /// File name of the page with all results.
 pub const INDEX: &str = "index.html";
 /// File name of the bug report in the directory of a finding.

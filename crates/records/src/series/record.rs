@@ -86,6 +86,9 @@ pub struct Record {
     /// Where its healthy core failed, and what that served through.
     #[serde(default, skip_serializing_if = "Liveness::is_empty")]
     pub liveness: Liveness,
+    /// What a valid run has said about its fatal and critical log lines.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fatal_lines: Option<String>,
     /// Name of the template that ran.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<String>,

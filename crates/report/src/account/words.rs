@@ -550,7 +550,7 @@ pub fn held(account: &Account) -> Option<String> {
             "read-after-write, because no checked read missed a write that had been acknowledged before it began ({})",
             counted(*reads, "read")
         ),
-        Held::ReadYourWrites => "no checked read returned an acknowledged value after its own client had overwritten it".into(),
+        Held::ReadYourWrites => "read-your-writes, because no client read a value that it had overwritten itself".into(),
     })
 }
 

@@ -115,9 +115,7 @@ fn keep(state: &CrashState, directory: &Path) {
 }
 
 fn printed(run: &Run) -> String {
-    let mut out = Vec::new();
-    crate::terminal::write_verdict(run, &run.directory, &mut out).unwrap();
-    String::from_utf8(out).unwrap()
+    crate::terminal::text(run, &run.directory, None)
 }
 
 /// Returns `report.md` of the finding of a run, with the files of the state `kept`.

@@ -5,16 +5,18 @@ use maud::{Html, html};
 
 use crate::data::Data;
 use crate::sections::word;
-use crate::{crash_state, units};
+use crate::{Run, crash_state, units};
 use records::result::checks::CheckVerdict;
 use verdict::checks::{catalogue, plain};
 
 /// Returns the checks that passed, and the others.
 fn by_result<'a>(data: &Data<'a>) -> (Vec<&'a CheckVerdict>, Vec<&'a CheckVerdict>) {
-    // This check only reports figures, so it can neither pass nor fail.
+    // The page shows the figures and the fatal log lines elsewhere.
     let all = data.run.verdicts.iter();
-    all.filter(|check| check.checker != catalogue::AVAILABILITY.name)
-        .partition(|check| check.valid == Valid::Yes)
+    all.filter(|check| {
+        check.checker != catalogue::AVAILABILITY.name && !catalogue::only_reports(check)
+    })
+    .partition(|check| check.valid == Valid::Yes)
 }
 
 /// Sums up the checks of a run without a failure. `None` if no check ran.
@@ -23,9 +25,9 @@ pub(super) fn tally(data: &Data<'_>) -> Option<String> {
 
     Some(match (&passed[..], &others[..]) {
         ([], []) => return None,
-        ([only], []) => format!("the check {} passed", only.checker),
+        ([only], []) => format!("the check {} passed", labels(data.run, &[only])),
         (_, []) => format!("all {} checks passed", passed.len()),
-        (_, [only]) => format!("the check {} did not pass", only.checker),
+        (_, [only]) => format!("the check {} did not pass", labels(data.run, &[only])),
         _ => format!(
             "{} of {} checks did not pass",
             others.len(),
@@ -37,7 +39,7 @@ pub(super) fn tally(data: &Data<'_>) -> Option<String> {
 /// Lists all checks of a run without a failure. Nothing is folded, because a verdict is worth only as much as its evidence.
 pub(super) fn evidence(data: &Data<'_>) -> Html {
     let (passed, others) = by_result(data);
-    list(&[others, passed].concat())
+    list(data.run, &[others, passed].concat())
 }
 
 /// Lists the checks of a run with a failure. Those that passed are folded.
@@ -45,27 +47,29 @@ pub(super) fn beside_failure(data: &Data<'_>) -> Html {
     let (passed, others) = by_result(data);
 
     html! {
-        (list(&others))
+        (list(data.run, &others))
         @if !passed.is_empty() {
             details.passed {
-                summary { span.badge.valid { (units::counted(passed.len(), "check")) " passed" } ": " (names(&passed)) }
-                (list(&passed))
+                summary { span.badge.valid { (units::counted(passed.len(), "check")) " passed" } ": " (labels(data.run, &passed)) }
+                (list(data.run, &passed))
             }
         }
     }
 }
 
-fn names(checks: &[&CheckVerdict]) -> String {
-    Vec::from_iter(checks.iter().map(|check| check.checker.as_str())).join(", ")
+/// Lists checks as people know them.
+pub fn labels(run: &Run, checks: &[&CheckVerdict]) -> String {
+    let own = &run.plan.contract.checks;
+    Vec::from_iter(checks.iter().map(|check| catalogue::label(check, own))).join(", ")
 }
 
-fn list(checks: &[&CheckVerdict]) -> Html {
+fn list(run: &Run, checks: &[&CheckVerdict]) -> Html {
     html! {
         @if !checks.is_empty() {
             dl.checks aria-label="Checks" {
                 @for check in checks {
                     div {
-                        dt { (mark(check.valid)) " " (check.checker) }
+                        dt { (mark(check.valid)) " " (labels(run, &[check])) }
                         dd { (sentence(check)) }
                     }
                 }

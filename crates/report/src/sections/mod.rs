@@ -18,6 +18,7 @@ mod verdict;
 mod whitebox;
 
 pub use crate::sections::anomaly::anomaly;
+pub use crate::sections::checks::labels;
 pub use crate::sections::clients::clients;
 pub use crate::sections::faults::faults;
 pub use crate::sections::log::log;

@@ -16,7 +16,7 @@ use records::plan::Plan;
 use records::result::account::Account;
 use records::result::liveness::Liveness;
 use records::run::host_facts;
-use verdict::checks::plain;
+use verdict::checks::{catalogue, plain};
 
 const MAY_DIFFER: &str =
     "This command repeats the plan. Real processes are not deterministic, so it can end otherwise.";
@@ -124,8 +124,10 @@ fn remarks(data: &Data<'_>) -> Html {
         .verdicts
         .iter()
         .filter(|verdict| verdict.valid == Valid::Yes);
-    let unpromised =
-        passed.filter(|verdict| Liveness::of([*verdict]).unpromised().next().is_some());
+    let seen = passed.filter(|verdict| {
+        verdict.checker == catalogue::FATAL_LINES.name
+            || Liveness::of([*verdict]).unpromised().next().is_some()
+    });
 
     // A short run weakens a valid verdict, but not a failure.
     let class = if data.account.is_some() {
@@ -138,7 +140,7 @@ fn remarks(data: &Data<'_>) -> Html {
         @if !run.plan.target.bugs.is_empty() { p.planted { (planted(&run.plan, data.run.valid)) } }
         @for note in &run.notes { p class=(class) { (note) } }
         @if let Some(sequences) = crate::sequence::of_injections(&run.injections) { p.note { "The run played " (sequences) "." } }
-        @for verdict in unpromised { p.note { "Seen: " (verdict.summary) "." } }
+        @for verdict in seen { p.note { "Seen: " (verdict.summary) "." } }
     }
 }
 

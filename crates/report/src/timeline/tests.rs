@@ -21,9 +21,7 @@ fn moment_ns(run: &Run) -> u64 {
 }
 
 fn printed(run: &Run) -> Vec<String> {
-    let mut out = Vec::new();
-    terminal::write_verdict(run, Path::new("run"), &mut out).unwrap();
-    let lines = String::from_utf8(out).unwrap();
+    let lines = terminal::text(run, Path::new("run"), None);
     lines.lines().map(|line| line.trim().into()).collect()
 }
 

@@ -6,7 +6,7 @@ use checker::whitebox::Judgement;
 use checker::{History, Valid};
 
 use crate::accounts::{first_miss, focus, notes, own_words, suspect, wrong_reply};
-use crate::checks::JudgedRun;
+use crate::checks::{JudgedRun, may_hide_failure};
 use crate::failures::{Failure, operations};
 use console::exit::{Error, RunVerdict};
 use records::plan::Plan;
@@ -49,6 +49,8 @@ pub struct Run {
     pub main_phase_ended_ns: Option<u64>,
     /// Results of all checks, worst first.
     pub verdicts: Vec<CheckVerdict>,
+    /// Names of the checks whose unknown result matters also beside a failure.
+    pub doubtful_checks: Vec<String>,
     /// Whether the run is valid, as its verdict says.
     pub valid: Valid,
     /// Verdict of the run.
@@ -90,6 +92,12 @@ impl Run {
         } = judged;
         let detections = file.ranked_detections();
 
+        let unmet = file.unmet();
+        let doubtful_checks = (file.verdicts.iter())
+            .filter(|verdict| may_hide_failure(verdict, &unmet, &recorded))
+            .map(|verdict| verdict.checker.clone())
+            .collect();
+
         let causes = recorded.ending.iter().flat_map(|ending| &ending.causes);
         let unrecovered = causes.filter(|cause| cause.kind == Kind::FailedRecovery);
         let notes = notes::of(&recorded, folder, &file);
@@ -123,6 +131,7 @@ impl Run {
             stacks: stacks::read(folder),
             main_phase_ended_ns: (recorded.ending.as_ref()).map(|end| end.main_phase_ended_ns),
             verdicts: file.verdicts,
+            doubtful_checks,
             valid: file.valid,
             verdict: file.verdict,
             notes,
@@ -163,6 +172,7 @@ impl Run {
             stacks: stacks::read(folder),
             main_phase_ended_ns: None,
             verdicts: file.verdicts,
+            doubtful_checks: Vec::new(),
             valid: file.valid,
             verdict: file.verdict,
             notes: Vec::new(),

@@ -1,15 +1,19 @@
 //! Catalogue of all checks. A row has a check's name, the class of its failures, the files that it needs, and its function.
 
 use crate::checks::{
-    Input, Output, assertions, backup, calls, clients, convergence, crash_states, faults,
-    forbidden_lines, kept, liveness, machine, old_data, promises, revisions, rollback, run_end,
-    slo, status, upgrade,
+    Input, Output, assertions, backup, calls, clients, convergence, crash_states, fatal_lines,
+    faults, forbidden_lines, kept, liveness, machine, old_data, promises, revisions, rollback,
+    run_end, slo, status, upgrade,
 };
 use crate::failures::Class;
+use checker::Valid;
 use console::exit::RunVerdict;
+use records::result::checks::CheckVerdict;
 
 /// Comes before the name of a check of Ordeal if a user's check has that name. Those have no colon.
 const QUALIFIER: &str = "ordeal:";
+/// The [`label`] of [`MINIMUM_WORK`].
+pub const EVIDENCE: &str = "evidence";
 
 /// Entry of the catalogue.
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +72,7 @@ checks! {
     COMMANDS = "commands", Some(Class::Command), [HISTORY, ENDING], calls::commands;
     /// Stands for the commands of the table `checks`, which have their own names.
     OWN = "own-checks", Some(Class::Command), [ENDING], calls::checks;
-    /// Checks that every acknowledged write was kept.
+    /// Checks that every acknowledged write was kept. Verdicts call it `durability`.
     KEPT = "kept", Some(Class::LostWrite), [HISTORY, ENDING], kept::check;
     /// Checks that the keys of `--preload` are right at every node that answers, during the run and at its end.
     OLD_DATA = "old-data", Some(Class::LostWrite), [HISTORY, INJECTIONS, OBSERVATIONS, ENDING], old_data::check;
@@ -80,7 +84,7 @@ checks! {
     ROLLBACK = "rollback", Some(Class::LostWrite), [HISTORY, OBSERVATIONS, ENDING], rollback::check;
     /// Counts the anomalies that the promises of the database have allowed.
     PROMISES = "promises", None, [HISTORY, INJECTIONS, OBSERVATIONS], promises::count;
-    /// Names an unmet obligation for which no other check speaks.
+    /// Names an unmet obligation for which no other check speaks. Verdicts call it `evidence`.
     MINIMUM_WORK = "enough", None, [HISTORY, ENDING], |_| None::<Output>;
     /// Checks that the cluster recovered after the last heal, and took writes again.
     RECOVERY = "recovery", Some(Class::NoRecovery), [ENDING], |on| run_end::recovery(on.records, &on.run.history);
@@ -92,6 +96,8 @@ checks! {
     NODES = "nodes", Some(Class::Crash), [ENDING], |on| run_end::nodes(on.records);
     /// Checks that no node logged the report of a sanitizer, or a line of `[log] never`. It appears only if one did.
     LOG_LINES = "log-lines", Some(Class::Logged), [], |on| forbidden_lines::check(on.records);
+    /// Counts the distinct lines that nodes logged at the level fatal or critical, and quotes the first. It appears only if there is one, and never fails.
+    FATAL_LINES = "fatal-lines", None, [], |on| fatal_lines::count(&on.run.ending.as_ref()?.fatal_lines);
     /// Checks that all faults were injected and healed as planned.
     FAULTS = "faults", None, [INJECTIONS, ENDING], |on| faults::check(&on.run.plan, &on.run.injections);
     /// Checks that the upgrade of `--upgrade-to` reached every node.
@@ -100,7 +106,7 @@ checks! {
     AVAILABILITY = "availability", None, [HISTORY, ENDING], clients::availability;
     /// Checks that the nodes' statuses kept the `invariants` that the system file promises.
     STATUS = "status", Some(Class::Invariant), [OBSERVATIONS], status::check;
-    /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself.
+    /// Checks that the nodes kept the invariants of the protocol. It reports missing evidence itself. Verdicts call it `invariants`.
     WHITE_BOX = "white-box", Some(Class::Invariant), [], |on| Some((on.inside)()?.safety.clone());
     /// Checks that the nodes kept the rules without which a cluster can get stuck. It appears only if they did not.
     PROGRESS = "progress", Some(Class::Stuck), [], |on| (on.inside)()?.progress.clone();
@@ -184,8 +190,32 @@ pub(super) fn needs_recovery(name: &str) -> bool {
 }
 
 /// Returns true if the user has named the anomalies of a check, so that their words mean nothing to Ordeal.
-pub fn is_users_own(verdict: &records::result::checks::CheckVerdict) -> bool {
+pub fn is_users_own(verdict: &CheckVerdict) -> bool {
     [ASSERTIONS.name, COMMANDS.name].contains(&verdict.checker.as_str())
+}
+
+/// Returns what people read in place of the name of a check, in a run whose user has the checks `own`. Stored files and known entries
+/// depend on the names, so the label of a failed check has its name too.
+pub fn label(verdict: &CheckVerdict, own: &[String]) -> String {
+    const TERMS: [(&str, &str); 3] = [
+        (KEPT.name, "durability"),
+        (MINIMUM_WORK.name, EVIDENCE),
+        (WHITE_BOX.name, "invariants"),
+    ];
+
+    let name = &verdict.checker;
+    match TERMS.iter().find(|(known, _)| known == name) {
+        Some((_, term)) if own.iter().any(|own| own == name || own == term) => name.clone(),
+        Some((_, term)) if verdict.valid == Valid::No => format!("{name} ({term})"),
+        Some((_, term)) => (*term).into(),
+        None => name.clone(),
+    }
+}
+
+/// Returns true for a result that only reports figures or log lines, so that its check has neither passed nor failed.
+pub fn only_reports(verdict: &CheckVerdict) -> bool {
+    verdict.valid == Valid::Yes
+        && [AVAILABILITY.name, FATAL_LINES.name].contains(&verdict.checker.as_str())
 }
 
 /// Finds a check by name. A name without a row counts as a check of the workload.

@@ -19,6 +19,7 @@ mod excuses;
 mod failed_calls;
 mod failed_operations;
 mod failovers;
+mod fatal_lines;
 mod faults;
 mod file;
 mod final_state;
@@ -67,6 +68,7 @@ use records::run::run_end::RunEnd;
 
 pub use crate::checks::clients::of_library;
 pub(crate) use crate::checks::excuses::DAMAGE;
+pub(crate) use crate::checks::obligations::may_hide_failure;
 pub use crate::checks::output::Output;
 pub use records::run::load::{StoredRun, injections, observations};
 

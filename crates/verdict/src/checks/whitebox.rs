@@ -268,7 +268,7 @@ fn safety(judgement: &Judgement, gaps: Vec<String>, source: &Source) -> Output {
     } else if gaps.is_empty() && judgement.events > 0 {
         let tested: u64 = judgement.checks.values().sum();
         Output::passed(format!(
-            "{} events of the nodes satisfied {} invariants ({tested} tests); {} rare situations never occurred",
+            "{} events of the nodes satisfied {} invariants ({tested} tests); {} coverage points were not reached",
             judgement.events,
             judgement.checks.len(),
             never.len(),

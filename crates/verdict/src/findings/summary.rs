@@ -120,6 +120,18 @@ impl<'a> Summary<'a> {
         })
     }
 
+    /// Counts the valid runs with fatal or critical log lines, and quotes the first of those runs.
+    pub fn fatal_lines(&self) -> Option<String> {
+        let mut runs = self.runs.iter().filter(|run| run.fatal_lines.is_some());
+        let first = runs.next()?;
+        Some(format!(
+            "{} had fatal or critical log lines. With seed {}, {}",
+            counted(1 + runs.count(), "valid run"),
+            first.seed,
+            first.fatal_lines.as_ref()?
+        ))
+    }
+
     /// Returns the verdict of the job. It is invalid if any run was, whatever else happened.
     pub fn verdict(&self, tolerance: Tolerance) -> RunVerdict {
         let standings = Vec::from_iter(self.runs.iter().map(|run| self.known.standing(run)));

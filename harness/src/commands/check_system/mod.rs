@@ -38,7 +38,7 @@ use records::run::calls;
 use records::run::injection::Injection;
 use records::run::load::{self, StoredRun};
 use records::run::observation::Observation;
-use verdict::checks;
+use verdict::checks::{self, catalogue};
 use verdict::failures::Class;
 
 /// Length of a run, and its mean time between faults, both in seconds.
@@ -82,6 +82,7 @@ struct Done {
     folder: PathBuf,
     stored: StoredRun,
     problems: Vec<String>,
+    fatal_lines: Option<String>,
     accounts: Vec<OfFailure>,
     liveness: Liveness,
 }
@@ -489,11 +490,7 @@ fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<Str
     for problem in mistakes.iter().chain(&done.problems) {
         let kind = problem.split(':').next().unwrap_or(problem);
         // These two quote the output of an action, which is another one each time.
-        let is_quote = [
-            checks::catalogue::MINIMUM_WORK.name,
-            checks::catalogue::FAULTS.name,
-        ]
-        .contains(&kind);
+        let is_quote = [catalogue::EVIDENCE, catalogue::FAULTS.name].contains(&kind);
         match known.insert(if is_quote { problem } else { kind }.into()) {
             true => print_line!("      {problem}"),
             false => print_line!("      {kind}: as above"),
@@ -509,6 +506,11 @@ fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<Str
     }
     if done.verdict != RunVerdict::Valid {
         print_line!("      see {}", done.folder.join("report.html").display());
+    }
+    if let Some(lines) = &done.fatal_lines
+        && known.insert(catalogue::FATAL_LINES.name.into())
+    {
+        print_line!("--  {lines}");
     }
 }
 
@@ -621,18 +623,20 @@ impl Trials<'_> {
             breach.words = names.in_sentence(&breach.words);
         }
 
+        let stored = StoredRun::read(&folder)?;
         Ok(Done {
             verdict,
+            fatal_lines: verdict::record::fatal_lines(&judged, &stored.plan),
             problems: failed
                 .map(|verdict| {
                     format!(
                         "{}: {}",
-                        verdict.checker,
+                        catalogue::label(verdict, &stored.plan.contract.checks),
                         checks::plain(&names.in_summary(verdict))
                     )
                 })
                 .collect(),
-            stored: StoredRun::read(&folder)?,
+            stored,
             accounts: account::read(&folder),
             liveness,
             folder,

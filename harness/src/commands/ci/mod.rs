@@ -2,6 +2,7 @@
 
 mod github;
 mod misspelt;
+mod offers;
 mod unfinished;
 
 use std::path::Path;
@@ -167,10 +168,11 @@ impl<'a> Ci<'a> {
         };
         // The user of `ordeal crash` has no campaign that would offer the entries.
         let mut systems = summary.findings.iter().map(|finding| &finding.system);
-        self.print(
-            &job,
-            systems.any(|system| CrashCommand::of_system(system).is_some()),
-        );
+        let is_of_program = systems.any(|system| CrashCommand::of_system(system).is_some());
+        self.print(&job);
+        if !job.is_single || self.known.path.is_some() || is_of_program {
+            offers::publish(&job, ending.out, &self.known_file());
+        }
 
         if let Some(unfinished) = summary.unfinished_recovery() {
             complain_in_paragraph(&unfinished);
@@ -220,7 +222,7 @@ impl<'a> Ci<'a> {
         lenient
     }
 
-    fn print(&self, job: &CiJob<'_>, always_offers_entries: bool) {
+    fn print(&self, job: &CiJob<'_>) {
         // A single run has printed its verdict already.
         if !job.is_single || self.known.path.is_some() {
             self.print_findings(job);
@@ -245,9 +247,6 @@ impl<'a> Ci<'a> {
             .filter(|_| !job.is_single || was_lenient)
         {
             complain_in_paragraph(&format!("the job is unknown: {why}"));
-        }
-        if !job.is_single || self.known.path.is_some() || always_offers_entries {
-            self.print_entries(job);
         }
     }
 
@@ -283,38 +282,6 @@ impl<'a> Ci<'a> {
                 "{place}: this known failure did not occur this time: {}",
                 entry.with_reason()
             ));
-        }
-    }
-
-    /// These come last, so that a script can take the rest of the output.
-    fn print_entries(&self, job: &CiJob<'_>) {
-        // The indentation keeps such a script from taking these too.
-        for broad in &job.broad {
-            let place = format!("{}:{}", self.known_file(), broad.entry.begins_at);
-            complain(&format!(
-                "{place}: {}. These narrower entries can replace it:",
-                broad.clause()
-            ));
-
-            let lines = broad.narrower.iter().flat_map(|entry| entry.lines());
-            lines.for_each(|line| complain(&format!("  {line}")));
-        }
-
-        let entries = Vec::from_iter(
-            job.findings
-                .iter()
-                .filter_map(|finding| finding.entry.as_ref()),
-        );
-        if !entries.is_empty() {
-            complain(&format!(
-                "To accept a new failure, paste its entry into {} and give the reason:",
-                self.known_file()
-            ));
-        }
-
-        for entry in entries {
-            complain("");
-            entry.lines().for_each(complain);
         }
     }
 }

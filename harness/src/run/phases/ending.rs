@@ -150,6 +150,7 @@ impl PhaseRecords {
             causes: causes.chain(&logs.crashes.causes).cloned().collect(),
             node_failures: logs.crashes.clauses.clone(),
             forbidden_lines: logs.forbidden_lines.clone(),
+            fatal_lines: logs.fatal_lines.clone(),
             clues: logs.clues.iter().map(|clue| clue.name.clone()).collect(),
             clue_lines: logs.clues.clone(),
             unnoticed: logs.unnoticed_damage.clone(),

@@ -5,7 +5,7 @@ use cluster::health::recovery::FailedRecovery;
 use records::node::NodeId;
 use records::result::not_tested::NotTested;
 use records::run::cause::{Cause, Unrecovered};
-use records::run::run_end::Clue;
+use records::run::run_end::{Clue, FatalLine};
 use records::run::stacks::Occasion;
 
 /// Record of the search of the logs.
@@ -13,6 +13,7 @@ use records::run::stacks::Occasion;
 pub(in crate::run) struct Logs {
     pub(in crate::run) crashes: Crashes,
     pub(in crate::run) forbidden_lines: Vec<Cause>,
+    pub(in crate::run) fatal_lines: Vec<FatalLine>,
     /// Logs that grew too fast to be searched.
     pub(in crate::run) unsearched: Vec<NotTested>,
     pub(in crate::run) clues: Vec<Clue>,
@@ -49,6 +50,7 @@ pub(in crate::run) async fn run(cluster: &Cluster, failed: Option<&FailedRecover
         unsearched: cluster.diagnosis().finish_trimming(),
         crashes: Crashes::so_far(cluster),
         forbidden_lines: cluster.diagnosis().forbidden_lines(),
+        fatal_lines: cluster.diagnosis().fatal_lines(),
         clues: cluster.diagnosis().clues(),
         unnoticed_damage: cluster.disks().unnoticed(),
     }

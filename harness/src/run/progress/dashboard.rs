@@ -7,6 +7,8 @@ use console::stdout;
 
 /// Number of rates that the sparkline shows.
 const REMEMBERED: usize = 48;
+/// Beginning of the first line of nodes.
+const NODES: &str = "  nodes ";
 
 /// Dashboard, with the values that it keeps from one snapshot to the next.
 #[derive(Debug, Default)]
@@ -51,30 +53,51 @@ impl Dashboard {
             (wrong, _) => wrong.join("; "),
         };
         let all = moment.passed_s + moment.left_s;
-        let lines = [
+
+        // On a narrow terminal, the oldest rates make room for the figures.
+        let figures = format!("{}/s  {latency}", moment.rate);
+        let room = width.saturating_sub("  served   ".len() + figures.len());
+        let rates = self
+            .rates
+            .iter()
+            .skip(self.rates.len().saturating_sub(room));
+
+        let mut lines = vec![
             format!(
                 "  time    {} {:.0} s of {all:.0} s left",
                 bar(moment.passed_s / all.max(f64::EPSILON), 24),
                 moment.left_s
             ),
-            format!(
-                "  served  {} {}/s  {latency}",
-                sparkline(self.rates.iter().copied()),
-                moment.rate
-            ),
+            format!("  served  {} {figures}", sparkline(rates.copied())),
             format!("  so far  ok {ok}  mismatch {mismatches}  fail {fail}  unknown {info}"),
-            format!("  nodes   {}", nodes.collect::<Vec<_>>().join("  ")),
-            format!(
-                "  faults  {faults}  ({} of {} had an effect)",
-                moment.injections_with_effect, moment.injections
-            ),
-            format!("  wrong   {wrong}"),
         ];
+        lines.extend(node_lines(nodes, width));
+        lines.push(format!(
+            "  faults  {faults}  ({} of {} had an effect)",
+            moment.injections_with_effect, moment.injections
+        ));
+        lines.push(format!("  wrong   {wrong}"));
         lines
             .into_iter()
             .map(|line| stdout::shown(&line).chars().take(width).collect())
             .collect()
     }
+}
+
+/// Puts the nodes into as many lines as they need, because any node may be the leader.
+fn node_lines(nodes: impl Iterator<Item = String>, width: usize) -> Vec<String> {
+    let mut lines = Vec::new();
+    let mut line = NODES.to_owned();
+    for node in nodes {
+        let cell = format!("  {node}");
+        if line.len() > NODES.len() && line.len() + cell.len() > width {
+            lines.push(line);
+            line = " ".repeat(NODES.len());
+        }
+        line += &cell;
+    }
+    lines.push(line);
+    lines
 }
 
 fn ms(ms: f64) -> String {
@@ -125,7 +148,20 @@ mod tests {
         }
         let narrow = dashboard.lines(&moment(), 30);
         assert!(narrow.iter().all(|line| line.chars().count() <= 30));
-        assert_eq!(narrow.len(), lines.len());
+    }
+
+    #[test]
+    fn eighty_columns_show_every_node_and_the_latency() {
+        let mut moment = moment();
+        moment.nodes = vec![moment.nodes[2].clone(); 9];
+        moment.nodes[8].role = "leader".into();
+
+        let mut dashboard = Dashboard::default();
+        dashboard.rates.resize(REMEMBERED, 1);
+        let all = dashboard.lines(&moment, 79).join("\n");
+        assert_eq!(all.matches("n3 follower t16").count(), 8, "{all}");
+        assert!(all.contains("n3 LEADER t16"), "{all}");
+        assert!(all.contains("p99 14 ms"), "{all}");
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub fn around_cause(run: &Run, detection: &Detection) -> Option<Vec<String>> {
 }
 
 /// A warning does not count, because a node warns of the damage that it has repaired.
-fn is_error(line: &str) -> bool {
+pub(super) fn is_error(line: &str) -> bool {
     let line = line.to_ascii_lowercase();
     let mut words = line.split(|letter: char| !letter.is_alphanumeric());
     let is_harmless = words.any(|word| ["warn", "warning", "wrn", "info", "debug"].contains(&word));

@@ -26,6 +26,15 @@ pub const ERROR_WORDS: [&str; 8] = [
     "unable",
 ];
 
+/// Words of the complaints that any fault causes.
+const CONNECTION_WORDS: &str = "connect stream dial unreachable timeout timed deadline heartbeat";
+
+/// Returns true if a line may only say that a peer or a client is out of reach.
+pub fn is_about_connection(line: &str) -> bool {
+    let line = line.to_ascii_lowercase();
+    CONNECTION_WORDS.split(' ').any(|word| line.contains(word))
+}
+
 /// Returns a line as plain text. It drops the terminal's escape sequences and blanks at the end.
 /// Other control characters and invalid UTF-8 become U+FFFD.
 pub fn plain(bytes: &[u8]) -> String {

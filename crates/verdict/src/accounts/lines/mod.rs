@@ -149,6 +149,7 @@ pub(super) fn decisive_lines(run: &Run, detection: &Detection) -> (Vec<Line>, Op
 }
 
 /// Returns the severity and the position of the most alarming line that was new in the interval of a detection.
+/// A warning or a lost connection follows any fault, so such a line explains nothing.
 fn most_telling(lines: &[(u64, &str)], detection: &Detection) -> Option<(Severity, usize)> {
     // The search for causes has read the log of a failed node already, and a command has its own output.
     let is_of_history = detection.wrong.is_some() || detection.missed.is_some();
@@ -157,8 +158,12 @@ fn most_telling(lines: &[(u64, &str)], detection: &Detection) -> Option<(Severit
     }
 
     let new: Vec<_> = striking(lines, &Focus::on_interval(detection)?).collect();
-    let (severity, position) = *new.first()?;
-    (severity > Severity::Info || new.len() <= FEW_MESSAGES).then_some((severity, position))
+    let is_quiet = new.len() <= FEW_MESSAGES;
+    new.into_iter().find(|(severity, position)| {
+        let (_, text) = lines[*position];
+        let has_news = is_quiet || complaints::is_error(text);
+        *severity == Severity::Fatal || has_news && !line::is_about_connection(text)
+    })
 }
 
 /// Returns the time and the node of the last restart between an operation and the reply that contradicts it.

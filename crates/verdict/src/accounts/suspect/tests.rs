@@ -457,6 +457,8 @@ fn an_account_quotes_the_new_error_of_its_interval() {
     let lines = [
         (50, "WARN no settings"),
         (210, "WARN no settings"),
+        (212, "WARN slow disk"),
+        (215, "ERROR closed TCP streaming connection"),
         (220, "ERROR cannot replay the log"),
         (900, "FATAL much later"),
     ];

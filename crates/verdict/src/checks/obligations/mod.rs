@@ -299,26 +299,50 @@ fn attribute(obligations: &mut [Obligation], plan: &Plan, cause: Shortfall) {
     }
 }
 
+/// Returns the name of the check whose result says why an obligation is unmet.
+fn check_for(subject: &Subject, own: &[String]) -> String {
+    match subject {
+        Subject::Drivers | Subject::Calls | Subject::Command(_) => {
+            catalogue::name_beside(catalogue::COMMANDS.name, own)
+        }
+        Subject::Recovery => catalogue::name_beside(catalogue::RECOVERY.name, own),
+        Subject::Check(name) => name.clone(),
+        _ => catalogue::name_beside(catalogue::MINIMUM_WORK.name, own),
+    }
+}
+
+/// The name of a workload's check differs from that of its row.
+fn has_name(verdict: &CheckVerdict, name: &str, own: &[String]) -> bool {
+    verdict.checker == name || catalogue::of(&verdict.checker, own).name == name
+}
+
+/// Returns true if an unknown result has another reason than a failure of its run.
+pub(crate) fn may_hide_failure(verdict: &CheckVerdict, unmet: &[Unmet], run: &StoredRun) -> bool {
+    // A run that stops at its failure leaves out all later phases. Only trouble of the machine has another cause.
+    if (run.ending.as_ref()).is_some_and(|ending| ending.stopped_by_violation) {
+        return verdict.checker == catalogue::HARNESS.name;
+    }
+
+    // A run that has found a failure has done enough work.
+    let is_about_work = verdict.checker == catalogue::MINIMUM_WORK.name;
+    let own = &run.plan.contract.checks;
+    unmet.iter().any(|gap| {
+        let is_moot = gap.follows_from_failure() || is_about_work && gap.is_forgivable();
+        !is_moot && has_name(verdict, &check_for(&gap.subject, own), own)
+    })
+}
+
 /// Puts the reasons into the results of the checks, where the terminal, the report and JUnit files show them.
 pub(super) fn show(obligations: &[Obligation], verdicts: &mut Vec<CheckVerdict>, own: &[String]) {
     let unmet: Vec<Unmet> = obligations.iter().filter_map(Obligation::unmet).collect();
 
     let mut others = Vec::new();
     for unmet in &unmet {
-        let name = match &unmet.subject {
-            Subject::Drivers | Subject::Calls | Subject::Command(_) => {
-                catalogue::name_beside(catalogue::COMMANDS.name, own)
-            }
-            Subject::Recovery => catalogue::name_beside(catalogue::RECOVERY.name, own),
-            Subject::Check(name) => name.clone(),
-            _ => catalogue::name_beside(catalogue::MINIMUM_WORK.name, own),
-        };
+        let name = check_for(&unmet.subject, own);
 
         // A check that did not pass has given its own reason.
-        let has_said_it = |verdict: &CheckVerdict| {
-            verdict.valid != Valid::Yes
-                && (verdict.checker == name || catalogue::of(&verdict.checker, own).name == name)
-        };
+        let has_said_it =
+            |verdict: &CheckVerdict| verdict.valid != Valid::Yes && has_name(verdict, &name, own);
         if matches!(unmet.subject, Subject::Check(_) | Subject::Recovery)
             && verdicts.iter().any(has_said_it)
         {

@@ -42,9 +42,9 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     let mut broken: Vec<_> = results.broken.into_iter().collect();
     broken.sort_by_key(|(_, breach)| breach.sample.time_ns);
     let Some((first_rule, first)) = broken.first() else {
-        let names: Vec<String> = results.tested.iter().map(ToString::to_string).collect();
+        let names = Vec::from_iter(results.tested.iter().map(|rule| rule.property()));
         let summary = format!(
-            "{} status reports of the nodes satisfied {}",
+            "{} status reports of the nodes satisfied these invariants: {}",
             results.statuses,
             names.join(", ")
         );
