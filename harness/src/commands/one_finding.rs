@@ -8,6 +8,7 @@ use crate::scheduler::Outcome;
 use crate::series::{self, Budget, Job, Retention, Slot, Source};
 use console::exit::{self, Error, RunVerdict};
 use records::run::build::Build;
+use records::series::exercise::Doubt;
 use records::series::record::Record;
 use report::cause;
 use verdict::findings::{Agenda, Answer, Finding, FollowUp, Night};
@@ -67,7 +68,8 @@ impl Source for OneFinding {
         };
         let follow_up = (self.choose)(agenda, self.finding())?;
 
-        let has_room = slot.running.is_empty() || !follow_up.is_alone && slot.has_lull();
+        let has_room = slot.running.is_empty()
+            || !follow_up.is_alone && slot.has_room_for(&follow_up.stimulus);
         let has_time = self
             .budget
             .is_none_or(|budget| follow_up.stimulus.time <= budget.left(slot.worked));
@@ -116,9 +118,17 @@ impl Source for OneFinding {
             self.night.findings[0].examination.forget_results();
         }
 
+        let needs_verdict = job
+            .options
+            .sought
+            .iter()
+            .all(|sought| !sought.ends_with_sequences);
         let answer = match self.finding().answer(&record) {
             Answer::Failed(..) => "it failed".into(),
             Answer::Passed => "it did not fail".into(),
+            Answer::Inconclusive(Doubt::NoVerdict(_)) if !needs_verdict && record.has_worked() => {
+                "it did not fail".into()
+            }
             Answer::Inconclusive(doubt) => format!("inconclusive: {doubt}"),
         };
         Progress::new(self.options.shown.style).say(&format!("{}: {answer}", job.name));

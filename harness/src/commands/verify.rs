@@ -10,7 +10,7 @@ use crate::commands::one_finding::OneFinding;
 use crate::run;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
-use crate::scheduler::{Limits, Scheduler, short_jobs};
+use crate::scheduler::{Limits, Scheduler};
 use crate::series;
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::{self, print_line};
@@ -58,10 +58,7 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
     let mut source = OneFinding::new(night, options.clone(), |agenda, finding| {
         agenda.verification(finding)
     });
-    let mut scheduler = Scheduler::new(Limits {
-        jobs: short_jobs(),
-        ..Limits::of_jobs(1)
-    })?;
+    let mut scheduler = Scheduler::new(Limits::for_source(1))?;
     series::run(&mut source, None, &mut scheduler, Duration::ZERO)?;
 
     let finding = source.finding();

@@ -24,6 +24,8 @@ pub struct Sought {
     pub identity: Identity,
     /// True if nothing else matters once it is certain. Most repeats go on, because their job needs a whole verdict.
     pub ends_run: bool,
+    /// True if the run leaves out the workload after its sequences, which only a verdict needs.
+    pub ends_with_sequences: bool,
 }
 
 impl Sought {

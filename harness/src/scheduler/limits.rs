@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use cluster::os::memory;
+use nemesis::swarm::Usage;
 
 /// Time that a run may need in addition to twice its planned time: to build programs, to start and
 /// recover the cluster, and to check the history.
@@ -13,6 +14,11 @@ pub const CHECKED_WITHIN: Duration = Duration::from_secs(120);
 const ROOM: u64 = 1 << 30;
 /// Memory in bytes that one run may use if the size of the machine is unknown.
 const USUAL_MEMORY: u64 = 4 << 30;
+
+/// Share of the CPUs that runs side by side may use on average. The rest is for their peaks.
+const CPU_SHARE: f64 = 0.8;
+/// Most runs for each core, however little they use it.
+const MOST_PER_CORE: usize = 4;
 
 /// Limits of a series of runs.
 #[derive(Clone, Debug)]
@@ -68,6 +74,18 @@ pub fn usual_jobs() -> usize {
 /// most of the time, so a core carries two.
 pub fn short_jobs() -> usize {
     jobs(|cores| 2 * cores, 1 << 30)
+}
+
+/// Returns how many runs this machine can do at a time, if they are like the runs that have had this usage together.
+/// Until a run has been measured, that is one for each core.
+pub fn fitting_jobs(usage: &Usage) -> usize {
+    if usage.cpu_time.is_zero() {
+        return jobs(|cores| cores, 2 << 30);
+    }
+
+    let used = usage.cpu_time.div_duration_f64(usage.time);
+    let by_cpu = |cores| ((cores as f64 * CPU_SHARE / used) as usize).min(MOST_PER_CORE * cores);
+    jobs(by_cpu, 2 * usage.memory.max(1))
 }
 
 /// Returns how many runs the cores of this machine carry, if its memory has `bytes` for each. At least one.

@@ -29,7 +29,7 @@ use nemesis::swarm::Usage;
 use records::Fresh;
 use records::series::journal;
 
-pub use limits::{CHECKED_WITHIN, Deadline, Limits, short_jobs, usual_jobs};
+pub use limits::{CHECKED_WITHIN, Deadline, Limits, fitting_jobs, short_jobs, usual_jobs};
 pub use process::execute;
 
 /// How often the scheduler compares the runs with their limits.

@@ -56,6 +56,7 @@ pub fn job_of(
     options.sought = follow_up.sought.map(|identity| Sought {
         identity,
         ends_run: follow_up.purpose.is_experiment() || stops_early,
+        ends_with_sequences: follow_up.ends_with_sequences,
     });
 
     Ok(Job {

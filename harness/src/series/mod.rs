@@ -23,10 +23,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::run::options::RunOptions;
-use crate::scheduler::{Deadline, Outcome, Scheduler, Series};
+use crate::scheduler::{Deadline, Outcome, Scheduler, Series, fitting_jobs, short_jobs};
 use cluster::deployment::recipe::Theme;
 use cluster::os::cpu::Sample;
 use console::exit::Error;
+use nemesis::swarm::Usage;
+use records::plan::Stimulus;
 use records::run::build::Build;
 use records::series::journal::Journal;
 use records::series::record::{Purpose, Record};
@@ -90,12 +92,23 @@ pub struct Slot {
     pub idle_cpus: f64,
     /// True if threads wait so much that another run would only slow the others.
     pub is_crowded: bool,
+    /// The times of all runs that have ended, and the memory of the largest.
+    pub usage: Usage,
 }
 
 impl Slot {
     /// Returns true if a CPU has been mostly idle, also since the last start.
     pub fn has_lull(&self) -> bool {
         self.idle_cpus > 0.7 && self.since_last_start > Duration::from_secs(1)
+    }
+
+    /// Returns true if the machine carries this run too, as far as the series has measured its runs.
+    pub fn has_room_for(&self, stimulus: &Stimulus) -> bool {
+        let running = self.running.len();
+        let is_known = stimulus.plays_sequences() || !self.usage.cpu_time.is_zero();
+        let fits = is_known && !self.is_crowded && running < fitting_jobs(&self.usage);
+
+        running == 0 || fits || self.has_lull() && running < short_jobs()
     }
 }
 
@@ -191,6 +204,7 @@ pub fn run<S: Source>(
         sample: Sample::now(),
         idle_cpus: 0.0,
         crowded_for_s: 0,
+        usage: Usage::default(),
         broken: None,
     };
 
@@ -221,6 +235,7 @@ struct Loop<'a, S: Source> {
     sample: Sample,
     idle_cpus: f64,
     crowded_for_s: u32,
+    usage: Usage,
     broken: Option<Break>,
 }
 
@@ -260,6 +275,7 @@ impl<S: Source> Series for Loop<'_, S> {
             since_last_start: self.last_start.elapsed(),
             idle_cpus: self.idle_cpus,
             is_crowded: self.crowded_for_s > 0,
+            usage: self.usage,
         };
         let job = self.source.next(&slot)?;
         let mut options = job.options.clone();
@@ -306,6 +322,10 @@ impl<S: Source> Series for Loop<'_, S> {
         let Some(Running { job, share }) = self.running.remove(&number) else {
             return Ok(());
         };
+
+        self.usage.time += outcome.usage.time;
+        self.usage.cpu_time += outcome.usage.cpu_time;
+        self.usage.memory = self.usage.memory.max(outcome.usage.memory);
 
         outcome.interrupted |= record::had_own_signal(&outcome);
         if outcome.interrupted {

@@ -53,6 +53,7 @@ pub(super) fn before<'a>(
         nodes: nodes.collect(),
         has_leader: observation::has_leader(&run.observations),
         had_ended,
+        was_playing: failed_ns < last.healed_ns.map_or(u64::MAX, |[_, end_ns]| end_ns),
         earlier: earlier.iter().filter(|earlier| earlier.was_drawn()).count(),
     };
     Some((last, played))

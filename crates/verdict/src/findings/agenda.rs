@@ -8,7 +8,7 @@ use crate::findings::control::Control;
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Counts, Finding, State};
 use crate::findings::night::Night;
-use crate::findings::words;
+use crate::findings::{played_at, words};
 use records::plan::Stimulus;
 use records::series::record::{Purpose, Reproducer};
 
@@ -36,6 +36,8 @@ pub struct FollowUp {
     pub is_alone: bool,
     /// The failure that it looks for. `None` for a retry.
     pub sought: Option<Identity>,
+    /// True if it needs no verdict, and so no workload after its sequences.
+    pub ends_with_sequences: bool,
 }
 
 impl FollowUp {
@@ -46,6 +48,7 @@ impl FollowUp {
             system: retry.plan.target.system.clone(),
             stimulus: retry.plan.stimulus.clone(),
             sought: None,
+            ends_with_sequences: false,
             is_alone: false,
         }
     }
@@ -58,6 +61,7 @@ impl FollowUp {
             stimulus,
             is_alone: false,
             sought: Some(finding.identity()),
+            ends_with_sequences: false,
         }
     }
 }
@@ -259,7 +263,9 @@ impl<'a> Agenda<'a> {
         let next = experiments
             .iter()
             .filter(|experiment| !is_alone(experiment) || experiments.len() == 1)
-            .find(|experiment| self.running(&purpose(experiment)) < experiment.wanted())?;
+            .find(|experiment| {
+                self.running(&purpose(experiment)) < finding.examination.runs_at_once(experiment)
+            })?;
 
         let title = format!("{}, experiment {}", finding.id, words::condition(next));
 
@@ -271,6 +277,9 @@ impl<'a> Agenda<'a> {
 
         Some(FollowUp {
             is_alone: is_alone(next),
+            ends_with_sequences: matches!(next.question, Question::Reduce(_))
+                && stimulus.plays_sequences()
+                && played_at(finding.example()).is_some_and(|played| played.was_playing),
             ..FollowUp::of(finding, purpose(next), title, stimulus)
         })
     }

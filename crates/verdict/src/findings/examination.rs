@@ -17,7 +17,8 @@
 //!    step 2 is skipped.
 //! 2. **Otherwise shrink.** Ordeal replays the failed run, and takes away faults, time and nodes. The rarer the failure
 //!    is, the longer this takes. Of three or four faults, it first tries each pair. Of sequences, it drops whole
-//!    sequences first, and then single steps.
+//!    sequences first, and then single steps. These reductions run side by side, and the first that fails twice wins.
+//!    Their plans spell out the repairs at a sequence's end, and the result keeps those that came before the failure.
 //! 3. **Find what the failure needs, and its cause.** Each experiment changes one thing. `shrink` prints `the cause:`
 //!    as soon as it is proven, and Ctrl-C then keeps it.
 //! 4. **Drop the details:** randomly picked settings, drivers, keys and clients.
@@ -53,7 +54,7 @@ use serde::{Deserialize, Serialize};
 use crate::failures::Failure;
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{
-    self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
+    self, Answer, CONTROL_TRIES, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
 };
 use crate::findings::guesses;
 use crate::findings::inquiry::Inquiry;
@@ -83,6 +84,20 @@ const MOST_TRIES_FOR_NEED: u32 = 60;
 const CONVENIENT: f64 = 0.8;
 /// From this rate on, a few more tries of each control cost less than runs of three times the length.
 const ENOUGH_FOR_CONTROLS: f64 = 0.5;
+
+/// Most reductions of sequences that are open at once.
+const SIDE_BY_SIDE: usize = 8;
+/// Experiments on sequences have numbers above this one. Earlier releases made those experiments in another order, so
+/// the numbers in their journals must name none of today's.
+const NUMBERS_OF_SEQUENCES: u32 = 1_000_000;
+
+/// What the same change has done to a larger plan. The most promising comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Prospect {
+    Failed,
+    Untried,
+    Passed,
+}
 
 /// The plan of a run that showed the finding, or a guess at a smaller one.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -248,6 +263,52 @@ impl Examination {
         &self.open
     }
 
+    /// Returns how many runs of an open experiment are worth doing at the same time.
+    pub fn runs_at_once(&self, experiment: &Experiment) -> u32 {
+        let tries = experiment.case.rate.tries;
+        let plays_sequences = self
+            .smallest()
+            .is_some_and(|case| case.plan.stimulus.plays_sequences());
+
+        match &experiment.question {
+            // The first reduction that succeeds makes the runs of the others useless, so each gets only one look until then.
+            Question::Reduce(reduction) => {
+                let rates =
+                    Vec::from_iter(self.open.iter().map(|open| (open.number, open.case.rate)));
+                let waits = match rates.iter().find(|(_, rate)| rate.failed > 0) {
+                    Some((favourite, _)) => *favourite != experiment.number,
+                    None => {
+                        rates.len() > 1
+                            && rates.iter().any(|(_, rate)| rate.tries == 0)
+                            && self.prospect(reduction) == Prospect::Untried
+                    }
+                };
+                if waits {
+                    u32::from(tries == 0)
+                } else {
+                    experiment.wanted()
+                }
+            }
+            // A sequence whose steps are all needed hardly ever fails this control.
+            Question::Control(Control::NoFaults) if plays_sequences => experiment
+                .wanted()
+                .max(CONTROL_TRIES[0].saturating_sub(tries)),
+            _ => experiment.wanted(),
+        }
+    }
+
+    /// Returns true if each way to drop a step of the smallest plan has made the failure rarer.
+    pub fn needs_every_step(&self) -> bool {
+        let Some((smallest, freedom)) = self.cases.last().zip(self.freedom()) else {
+            return false;
+        };
+
+        let mut all = Reduction::all(&smallest.plan.stimulus, freedom);
+        all.retain(Reduction::changes_steps);
+        all.iter()
+            .all(|reduction| self.rejected.contains(reduction))
+    }
+
     /// Returns the open experiment with this number.
     pub fn experiment(&self, number: u32) -> Option<&Experiment> {
         self.open.iter().find(|open| open.number == number)
@@ -350,9 +411,18 @@ impl Examination {
     }
 
     /// Returns the plan that tests whether the failure is gone: the smallest one whose rate was measured. A reduction
-    /// may have been accepted by luck.
+    /// may have been accepted by luck. But reports list the steps of the smallest sequence, so a replay must play those.
     pub fn repeated(&self) -> Option<&Case> {
-        self.cases.first().or(self.original())
+        self.cases
+            .get(self.position_of_repeated())
+            .or(self.original())
+    }
+
+    fn position_of_repeated(&self) -> usize {
+        let mut cases = self.cases.iter();
+        cases
+            .rposition(|case| case.plan.stimulus.plays_sequences())
+            .unwrap_or(0)
     }
 
     /// Returns what experiments may change in the smallest plan.
@@ -385,11 +455,12 @@ impl Examination {
 
     /// Counts a repeat that failed after `passes` valid ones.
     pub fn count_repeats(&mut self, passes: u32, failure: &Answer<'_>) {
+        let repeated = self.position_of_repeated();
         let original = self
             .best_original()
             .map(|best| &mut self.originals[best].case);
 
-        if let Some(case) = self.cases.first_mut().or(original) {
+        if let Some(case) = self.cases.get_mut(repeated).or(original) {
             case.rate.tries += passes;
             case.count(failure);
         }
@@ -504,6 +575,11 @@ impl Examination {
                     claims
                         .retain(|claim| claim.rate.failed > 0 || !claim.control.is_about_faults());
                 }
+                // The other reductions began with the larger plan. Their counts only say what to try next.
+                let is_reduction =
+                    |open: &mut Experiment| matches!(open.question, Question::Reduce(_));
+                self.closed.extend(self.open.extract_if(.., is_reduction));
+
                 self.accepted.push(reduction);
                 self.cases.push(case);
                 self.is_measured = false;
@@ -577,7 +653,8 @@ impl Examination {
         let Rate { failed, tries } = best.case.rate;
         if failed >= CONVINCING && tries >= ROUND || failed > 0 && is_last_chance {
             self.settle_on(best.case.clone());
-            self.is_measured = experiment::is_measured(best.case.rate);
+            self.is_measured = experiment::is_measured(best.case.rate)
+                && best.case.without_late_repairs() == best.case.plan;
             self.originals = vec![best];
         }
     }
@@ -585,7 +662,9 @@ impl Examination {
     /// Keeps a measured plan, or takes back the last reduction if that has made the failure too rare.
     fn verify(&mut self, mut case: Case) {
         let before = self.measured.share();
-        let least = if self.can_triple(&case.plan) {
+
+        // A step that makes the failure reliable explains more than three copies of the other steps.
+        let least = if self.can_triple(&case.plan) && !case.plan.stimulus.plays_sequences() {
             before / 4.0
         } else {
             before * 2.0 / 3.0
@@ -657,14 +736,7 @@ impl Examination {
             return self.ask_to_confirm();
         };
 
-        // The controls say more than the last reductions, so a short budget goes to them first.
-        let reduction = self
-            .next_reduction(&smallest.plan.stimulus, &freedom)
-            .filter(|(reduction, _)| {
-                self.claims.is_some()
-                    || reduction.changes_steps()
-                    || !reduction.is_detail() && !self.is_due_for_controls()
-            });
+        let reductions = self.next_reductions(&smallest.plan.stimulus, &freedom);
         let is_rare = self.is_measured && self.measured.share() < self.wanted_share();
         let tripled =
             reduction::tripled(&smallest.plan.stimulus).filter(|_| is_rare && !self.has_tripled);
@@ -673,16 +745,18 @@ impl Examination {
         if let Some(stimulus) = tripled {
             self.has_tripled = true;
             self.ask(Question::Triple, case_of(stimulus), self.measured);
-        } else if let Some((reduction, stimulus)) = reduction {
-            self.ask(
-                Question::Reduce(reduction),
-                case_of(stimulus),
-                self.measured,
-            );
+        } else if !reductions.is_empty() {
+            for (reduction, stimulus) in reductions {
+                self.ask(
+                    Question::Reduce(reduction),
+                    case_of(stimulus),
+                    self.measured,
+                );
+            }
         } else if !self.is_measured {
             self.ask(
                 Question::Measure,
-                smallest.plan.clone().into(),
+                smallest.without_late_repairs().into(),
                 self.measured,
             );
         } else if self.claims.is_none() && smallest.failure.is_some() {
@@ -769,26 +843,57 @@ impl Examination {
         }
     }
 
-    fn next_reduction(
+    /// Returns the reductions to try next, with their plans. Only sequences get several, because their runs mostly wait.
+    fn next_reductions(
         &self,
         stimulus: &Stimulus,
         freedom: &Freedom,
-    ) -> Option<(Reduction, Stimulus)> {
-        // A step that was needed in a longer sequence is probably still needed, so the untested steps come first.
-        let mut reductions = Reduction::all(stimulus, freedom);
-        reductions.sort_by_cached_key(|reduction| {
-            let mut rejected = self.rejected.iter();
-            rejected.any(|earlier| reduction.repeats_change_of(earlier))
+    ) -> Vec<(Reduction, Stimulus)> {
+        let mut all = Reduction::all(stimulus, freedom);
+        all.retain(|reduction| {
+            !(self.rejected.contains(reduction) || self.has_tripled && reduction.selects_faults())
         });
+        let with_plan = |reduction: Reduction| {
+            let smaller = reduction.apply(stimulus, freedom)?;
+            Some((reduction, smaller))
+        };
 
-        reductions
-            .into_iter()
-            .filter(|reduction| !self.rejected.contains(reduction))
-            .filter(|reduction| !(self.has_tripled && reduction.selects_faults()))
-            .find_map(|reduction| {
-                let smaller = reduction.apply(stimulus, freedom)?;
-                Some((reduction, smaller))
-            })
+        if !stimulus.plays_sequences() {
+            // The controls say more than the last reductions, so a short budget goes to them first.
+            let first = all.into_iter().find_map(with_plan);
+            return Vec::from_iter(first.filter(|(reduction, _)| {
+                self.claims.is_some() || !reduction.is_detail() && !self.is_due_for_controls()
+            }));
+        }
+
+        // A control asks that question.
+        all.retain(|reduction| self.claims.is_some() || *reduction != Reduction::NoFaults);
+        all.sort_by_cached_key(|reduction| self.prospect(reduction));
+
+        let mut next = Vec::from_iter(all.into_iter().filter_map(with_plan).take(SIDE_BY_SIDE));
+        match next.first().map(|(reduction, _)| self.prospect(reduction)) {
+            Some(Prospect::Failed) => next.truncate(1),
+            best => next.retain(|(reduction, _)| Some(self.prospect(reduction)) == best),
+        }
+        next
+    }
+
+    /// A step that was needed in a longer sequence is probably still needed, and an idle step is probably still idle.
+    fn prospect(&self, reduction: &Reduction) -> Prospect {
+        let mut rejected = self.rejected.iter();
+        if rejected.any(|earlier| reduction.repeats_change_of(earlier)) {
+            return Prospect::Passed;
+        }
+
+        let latest = self.closed.iter().rfind(|closed| {
+            closed.case.rate.tries > 0
+                && matches!(&closed.question, Question::Reduce(earlier) if reduction.repeats_change_of(earlier))
+        });
+        match latest {
+            Some(latest) if latest.case.rate.failed > 0 => Prospect::Failed,
+            Some(_) => Prospect::Passed,
+            None => Prospect::Untried,
+        }
     }
 
     fn ask(&mut self, question: Question, case: Case, baseline: Rate) {
@@ -804,6 +909,9 @@ impl Examination {
             });
         }
 
+        if case.plan.stimulus.plays_sequences() {
+            self.experiments = self.experiments.max(NUMBERS_OF_SEQUENCES);
+        }
         self.experiments += 1;
         self.open.push(Experiment {
             number: self.experiments,

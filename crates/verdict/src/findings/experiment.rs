@@ -6,7 +6,7 @@ use crate::failures::Failure;
 use crate::findings::control::Control;
 use crate::findings::inquiry::Trial;
 use crate::findings::rate::Rate;
-use crate::findings::reduction::Reduction;
+use crate::findings::reduction::{self, Reduction};
 use records::plan::Plan;
 use records::series::exercise::{Doubt, Exercise};
 use records::series::record::Record;
@@ -23,7 +23,7 @@ pub const CONVINCING: u32 = 2;
 /// A reduction gets as many runs as would give this many failures at the rate so far.
 const EXPECTED_FAILURES: f64 = 3.4;
 /// Fewest and most valid runs of a control.
-const CONTROL_TRIES: [u32; 2] = [4, 20];
+pub const CONTROL_TRIES: [u32; 2] = [4, 20];
 /// A control aims below the chance that a claim needs, because a finding has several controls.
 const CONTROL_CHANCE: f64 = 0.01;
 /// Number of runs without a verdict after which an experiment or a night's repeats give up.
@@ -69,6 +69,17 @@ pub enum Answer<'a> {
 }
 
 impl Case {
+    /// Returns its plan without the repairs at the end of a sequence that came only after its failure.
+    pub(super) fn without_late_repairs(&self) -> Plan {
+        let played = self.failure.as_ref().and_then(reduction::played_at);
+
+        self.plan
+            .with(reduction::with_steps(&self.plan.stimulus, |sequence| {
+                let played = played.filter(|played| played.steps == *sequence)?;
+                Some(sequence.without_last_repairs(played.later_steps))
+            }))
+    }
+
     /// Counts a run.
     pub fn count(&mut self, answer: &Answer<'_>) {
         self.rate.count(matches!(answer, Answer::Failed(..)));
@@ -174,7 +185,8 @@ impl Experiment {
                 if left < missing {
                     0
                 } else {
-                    left.min(tries_for(missing.into()))
+                    // After so many passes, too few tries are left for the missing failures.
+                    (left - missing + 1).min(tries_for(missing.into()))
                 }
             }
             Question::Cause(trial) => {

@@ -41,13 +41,26 @@ const UNTIL_SYNC: Duration = Duration::from_secs(2);
 pub(super) fn all(whole: &Stimulus, reproducer: &Reproducer, failure: &Failure) -> Vec<Stimulus> {
     // The cluster has recovered after each earlier sequence.
     if whole.plays_sequences() {
-        let last = whole.schedule.last().cloned();
-        return Vec::from_iter(last.map(|last| reduction::with_faults(whole, vec![last])));
+        return Vec::from_iter(last_sequence(whole, failure));
     }
 
     let mut guesses = single_faults(whole, reproducer, failure);
     guesses.extend(pairs(whole));
     guesses
+}
+
+/// Returns a run with only the last sequence, without the steps that came after the failure.
+fn last_sequence(whole: &Stimulus, failure: &Failure) -> Option<Stimulus> {
+    let last = reduction::with_faults(whole, vec![whole.schedule.last()?.clone()]);
+
+    Some(reduction::with_steps(&last, |_| {
+        let played = reduction::played_at(failure)?;
+        let mut begun = played.steps.clone();
+        begun
+            .steps
+            .truncate(begun.steps.len().saturating_sub(played.later_steps).max(1));
+        Some(begun.with_ending())
+    }))
 }
 
 /// Returns a run for each pair of a few faults. A failed run often waits a long time for a recovery, but a run that passes

@@ -43,6 +43,6 @@ pub use finding::{Counts, Finding, State};
 pub use flaw::Flaw;
 pub use inquiry::{Gap, Inspected, RootCause};
 pub use night::{Memory, Night};
-pub use reduction::{is_by_roles, sequences, with_faults};
+pub use reduction::{is_by_roles, played_at, sequences, with_faults};
 pub use summary::{Summary, Tolerance};
 pub use {control::Control, experiment::Case, rate::Rate};

@@ -15,7 +15,7 @@ pub(super) const LONG: Duration = Duration::from_secs(15);
 const SUSPECTED_FAULTS: usize = 3;
 
 /// Returns the plans that may show a failure again: one by roles that ends with it, and the exact one. Neither has a
-/// fault that began after the failure was certain.
+/// fault that began after the failure was certain. Sequences have only the first plan.
 pub(super) fn first_plans(reproducer: &Reproducer, failure: &Failure) -> Vec<Plan> {
     let recorded = &reproducer.plan.stimulus;
     let certain = failure.certain_ns.zip(reproducer.faults_began_ns);
@@ -32,6 +32,13 @@ pub(super) fn first_plans(reproducer: &Reproducer, failure: &Failure) -> Vec<Pla
         reduction::until(&with_earlier(&reproducer.by_roles), end),
         with_earlier(&recorded.schedule),
     ];
+
+    // The steps of a sequence name roles even in the exact plan, but only the first plan can lose steps.
+    if stimuli[0].plays_sequences() {
+        stimuli = vec![reduction::with_steps(&stimuli[0], |sequence| {
+            Some(sequence.with_ending())
+        })];
+    }
 
     stimuli.dedup();
     Vec::from_iter(

@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::failures::Failure;
 use records::faults::schedule;
 use records::faults::sequence::{STEPS, Sequence, Smaller};
 use records::plan::{MaxDown, ScheduledFault, Stimulus};
+use records::result::account::PlayedSequence;
 use records::series::record::Freedom;
 use stdx::clock::whole_seconds;
 
@@ -35,7 +37,7 @@ pub enum Reduction {
     OnlyCrashes,
     /// Drop the faults at these positions.
     DropFaults(Range<usize>),
-    /// Play a smaller sequence wherever the plan has this one.
+    /// Play a smaller sequence wherever the plan has this one. Both have their endings written out.
     Steps(Sequence, Smaller),
     /// Cut off the time before the first fault and after the last one.
     IdleTime,
@@ -73,7 +75,7 @@ impl Reduction {
             all.extend(starts.map(|from| Reduction::DropFaults(from..faults.min(from + part))));
         }
 
-        for sequence in sequences(stimulus) {
+        for sequence in sequences(stimulus).iter().map(Sequence::with_ending) {
             let smaller = sequence.smaller().into_iter();
             all.extend(smaller.map(|smaller| Reduction::Steps(sequence.clone(), smaller)));
         }
@@ -122,7 +124,10 @@ impl Reduction {
 
     /// Returns true if both reductions make the same change, perhaps to different sequences.
     pub fn repeats_change_of(&self, earlier: &Reduction) -> bool {
-        matches!((self, earlier), (Reduction::Steps(_, now), Reduction::Steps(_, before)) if now.change == before.change)
+        match (self, earlier) {
+            (Reduction::Steps(_, now), Reduction::Steps(_, before)) => now.change == before.change,
+            _ => self == earlier && !self.selects_faults(),
+        }
     }
 
     /// Returns true if the reduction matters less than the controls, and so waits for them.
@@ -156,11 +161,9 @@ impl Reduction {
                 smaller = with_faults(stimulus, faults);
             }
             Reduction::Steps(sequence, Smaller { sequence: new, .. }) => {
-                for fault in &mut smaller.schedule {
-                    if Sequence::of_spec(&fault.spec).as_ref() == Some(sequence) {
-                        fault.spec = fault.spec.clone().with(STEPS, new.clone().into_setting());
-                    }
-                }
+                smaller = with_steps(stimulus, |old| {
+                    (old.with_ending() == *sequence).then(|| new.clone())
+                });
             }
             Reduction::IdleTime => {
                 let is_worth_it = |short: &Stimulus| short.time + SHORTEST <= stimulus.time;
@@ -219,6 +222,25 @@ pub fn sequences(stimulus: &Stimulus) -> Vec<Sequence> {
     let mut sequences = Vec::from_iter(faults.filter_map(|fault| Sequence::of_spec(&fault.spec)));
     sequences.dedup();
     sequences
+}
+
+/// Returns the plan with each sequence replaced by the result of `change`, if that has a result.
+pub(super) fn with_steps(
+    stimulus: &Stimulus,
+    change: impl Fn(&Sequence) -> Option<Sequence>,
+) -> Stimulus {
+    let mut changed = stimulus.clone();
+    for fault in &mut changed.schedule {
+        if let Some(new) = Sequence::of_spec(&fault.spec).and_then(|old| change(&old)) {
+            fault.spec = fault.spec.clone().with(STEPS, new.into_setting());
+        }
+    }
+    changed
+}
+
+/// Returns the last sequence that began before a failure.
+pub fn played_at(failure: &Failure) -> Option<&PlayedSequence> {
+    failure.account.as_ref()?.sequence.as_ref()
 }
 
 /// Returns the plan with an earlier end, and without the faults that would begin later.

@@ -8,7 +8,7 @@ use crate::failures::with_exception_names;
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{Experiment, Question};
 use crate::findings::finding::{Finding, Sighting, State};
-use crate::findings::reduction;
+use crate::findings::reduction::{self, Reduction};
 use crate::findings::summary::Summary;
 use console::counts::counted;
 use console::program::{self, quoted_path};
@@ -57,6 +57,7 @@ pub(super) fn condition(experiment: &Experiment) -> String {
     match (&experiment.question, &plan.stimulus.schedule[..]) {
         (Question::Control(control), _) => control.condition().into(),
         (Question::Cause(_), _) => trial(&plan.stimulus),
+        (Question::Reduce(Reduction::Steps(_, smaller)), _) => smaller.change.clone(),
         (_, [only]) => format!("with {} ({})", size(plan), only.spec.fault),
         _ => format!("with {}", size(plan)),
     }

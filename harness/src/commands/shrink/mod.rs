@@ -1,6 +1,7 @@
 //! `ordeal shrink RUN`: examines the failure of one run, as a campaign examines a new finding.
 
 mod resume;
+mod steps;
 
 use std::path::Path;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use crate::commands::args::{self, ShrinkArgs};
 use crate::commands::morning::directory::{self, SCHEDULE};
 use crate::commands::one_finding::OneFinding;
 use crate::run::FailedState;
-use crate::scheduler::{Limits, Scheduler, short_jobs};
+use crate::scheduler::{Limits, Scheduler};
 use crate::series::{self, Budget, Retention, record};
 use console::counts::counted;
 use console::exit::{self, Error, RunVerdict};
@@ -74,10 +75,7 @@ pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
     source.budget = Some(Budget::soft(args.budget, GRACE));
     source.retention = Some(Retention::new(&out, DISK_LIMIT_MB));
 
-    let mut scheduler = Scheduler::new(Limits {
-        jobs: short_jobs(),
-        ..Limits::of_jobs(1)
-    })?;
+    let mut scheduler = Scheduler::new(Limits::for_source(1))?;
     let broken = series::run(&mut source, None, &mut scheduler, Duration::ZERO)?;
 
     let finding = source.finding();
@@ -297,7 +295,7 @@ fn announce(night: &Night, known: &Known) {
     for other in others.filter(|other| other.entry(known).is_none()) {
         let title = other.title();
         stdout::complain(&format!(
-            "not shrunk, unless --known lists the more severe failures: {title}"
+            "the run has another failure too: {title} (to shrink that failure instead, list the more severe failures in --known)"
         ));
     }
 }
@@ -316,16 +314,9 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
         print_line!("  it needs a simulated crash, and no other fault");
     } else if plan.stimulus.schedule.is_empty() {
         print_line!("  it needs no fault");
-    } else if let sequences @ [_, ..] = &sequences(&plan.stimulus)[..] {
-        let account = finding.example().account.as_ref();
-        let played = account.and_then(|account| account.sequence.as_ref());
-        let has_leader = played.is_none_or(|played| played.has_leader);
-
-        for sequence in sequences {
-            for step in report::sequence::numbered(sequence.sentences(has_leader)) {
-                print_line!("  {step}");
-            }
-            print_line!("  steps: {sequence}");
+    } else if !sequences(&plan.stimulus).is_empty() {
+        for line in steps::lines(finding, plan) {
+            print_line!("  {line}");
         }
     } else if plan.stimulus.schedule.len() <= MOST_LISTED {
         plan.stimulus
@@ -341,6 +332,14 @@ fn print(finding: &Finding, plan: &Plan, out: &Path) {
     }
 
     print_line!("  fails in {}", finding.examination.reproduced());
+    if let Some(repeated) = finding
+        .examination
+        .repeated()
+        .filter(|case| case.plan != *plan)
+    {
+        let size = words::size(&repeated.plan);
+        print_line!("  until more tries confirm that rate, a replay has {size}");
+    }
     for claim in finding.examination.claims() {
         print_line!("  {}", claim.sentence());
     }

@@ -124,6 +124,13 @@ impl Phases<'_> {
             calls: &calls,
         };
         let injected = faults.run().await?;
+        if stop
+            .sought
+            .as_ref()
+            .is_some_and(|sought| sought.ends_with_sequences)
+        {
+            stop.sender.send_replace(true);
+        }
         let nemesis = injected.nemesis.clone();
         let mut recorded = self.recover_and_read(injected, &clients, &calls).await;
 

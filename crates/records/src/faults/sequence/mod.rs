@@ -2,6 +2,7 @@
 //!
 //! A sequence names no node, so it can be replayed on another cluster, edited and shrunk. Files store its text form.
 
+mod ending;
 mod smaller;
 #[cfg(test)]
 mod tests;

@@ -1,5 +1,7 @@
 //! The ways to make a sequence shorter or plainer, from which `shrink` makes its experiments.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use super::{Control, Event, Links, Means, Role, Roles, Sequence, Step};
@@ -17,7 +19,7 @@ pub struct Smaller {
 const LONG: usize = 8;
 
 impl Sequence {
-    /// Returns the sequences that lack steps, and then those with a plainer step.
+    /// Returns the sequences that lack steps, and then those with a plainer step. Each has its ending written out.
     ///
     /// A wait for a message goes first, because it makes every other experiment less reliable. Then later steps go before
     /// earlier ones, because all steps after the decisive one are idle.
@@ -49,16 +51,23 @@ impl Sequence {
             }
         }
 
+        // A last repair goes with its fault. To drop only the repair gains nothing, because Ordeal then makes it at the end.
+        let shorter = 1..self.with_ending().steps.len();
+        let mut distinct = BTreeSet::new();
+        all.retain_mut(|Smaller { sequence, .. }| {
+            *sequence = sequence.without_last_repairs(usize::MAX).with_ending();
+            shorter.contains(&sequence.steps.len()) && distinct.insert(sequence.to_string())
+        });
+
         for (position, step) in self.steps.iter().enumerate() {
             for plainer in step.plainer() {
-                let change = format!("{plainer} for {step}");
+                let change = format!("with {plainer} in place of {step}");
                 let mut sequence = self.clone();
                 sequence.steps[position] = plainer;
+                let sequence = sequence.with_ending();
                 all.push(Smaller { change, sequence });
             }
         }
-
-        all.retain(|smaller| !smaller.sequence.steps.is_empty());
         all
     }
 

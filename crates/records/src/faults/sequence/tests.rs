@@ -90,7 +90,35 @@ fn reductions_end_with_exactly_the_needed_steps() {
     {
         sequence = smaller.sequence;
     }
-    assert_eq!(sequence.steps, needed);
+    assert_eq!(
+        sequence.to_string(),
+        "cut B; write at A; wait for catch-up; heal"
+    );
+}
+
+#[test]
+fn the_ending_repairs_exactly_the_faults_that_are_left() {
+    for (steps, ending) in [
+        ("crash B; cut A; pause C", "heal; resume C; start B"),
+        ("cut A; heal; crash B+C; start B", "start C"),
+        ("pause B; crash B", "start B"),
+        ("pause B; crash C; restart all", "start C"),
+        ("crash leader; wait for leader; start leader", "start all"),
+        ("pause all; resume all; crash B; restart B", ""),
+    ] {
+        let whole = parsed(steps).with_ending();
+
+        assert_eq!(whole, parsed(&format!("{steps}; {ending}")));
+        assert_eq!(whole.ending(), []);
+    }
+}
+
+#[test]
+fn only_repairs_after_the_failure_are_left_to_the_ending() {
+    let sequence = parsed("crash B; cut A; heal; start B");
+    let kept = |later_steps| sequence.without_last_repairs(later_steps).steps.len();
+
+    assert_eq!([0, 1, 2, 3].map(kept), [4, 3, 2, 2]);
 }
 
 #[test]

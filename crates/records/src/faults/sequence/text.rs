@@ -13,7 +13,7 @@ use console::values::seconds;
 use stdx::word::Word as _;
 
 /// Most steps of a sequence.
-const MOST_STEPS: usize = 200;
+pub(super) const MOST_STEPS: usize = 200;
 /// Most writes of a step, and the highest number of a message.
 const MOST_COUNTED: u32 = 1000;
 /// Longest wait for a time.

@@ -292,6 +292,9 @@ pub struct PlayedSequence {
     /// True if the failure showed only after the end of this sequence, which was the last one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub had_ended: bool,
+    /// True if the failure was certain before the end of this sequence, so that it needed no later workload.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub was_playing: bool,
     /// Number of its last steps that had not begun when the failure was certain.
     #[serde(default)]
     pub later_steps: usize,

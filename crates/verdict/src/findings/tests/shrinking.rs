@@ -7,6 +7,7 @@ use crate::findings::reduction::sequences;
 use records::faults::SEQUENCE;
 use records::faults::sequence::{STEPS, Sequence};
 use records::plan::{FaultSpec, ScheduledFault, Stimulus};
+use records::result::account::PlayedSequence;
 
 /// Examines a failed run with these faults. Returns all plans that were tried, and the smallest one.
 fn shrink(faults: Vec<FaultSpec>, fails: impl Fn(&Stimulus) -> bool) -> (Vec<Stimulus>, Stimulus) {
@@ -94,6 +95,102 @@ fn sequences_shrink_to_the_needed_steps_even_if_an_earlier_sequence_has_one() {
         };
 
         let (_, smallest) = shrink(specs.to_vec(), fails);
-        assert_eq!(played(&smallest), needed);
+        assert_eq!(played(&smallest), format!("{needed}; heal"));
+    }
+}
+
+/// Returns a run of a database that fails as soon as it has played the `needed` steps, which Ordeal's ending may supply.
+fn run_until(needed: &str, stimulus: &Stimulus) -> Record {
+    let Some(sequence) = sequences(stimulus).pop() else {
+        return valid();
+    };
+    let whole = sequence.with_ending().steps;
+    let mut rest = whole.iter();
+    let needed = needed.parse::<Sequence>().unwrap().steps;
+    if !needed.iter().all(|needed| rest.any(|step| step == needed)) {
+        return valid();
+    }
+
+    let later_steps = sequence
+        .steps
+        .len()
+        .saturating_sub(whole.len() - rest.len());
+    let mut record = scripted::loss(stimulus);
+    let mut account = crate::fixture::register::account_of(&crate::fixture::invalid());
+    account.sequence = Some(PlayedSequence {
+        steps: sequence,
+        nodes: Default::default(),
+        has_leader: true,
+        earlier: 0,
+        had_ended: false,
+        was_playing: true,
+        later_steps,
+    });
+    record.failures[0].account = Some(Box::new(account));
+    record
+}
+
+/// Examines a sequence in rounds, each of which does all runs that may go on side by side. Returns the result, and the
+/// number of rounds and of runs.
+fn shrink_in_rounds(steps: &str, needed: &str) -> (Finding, usize, usize) {
+    let steps = steps.parse::<Sequence>().unwrap().into_setting();
+    let fault = ScheduledFault {
+        at: Duration::ZERO,
+        lasts: Duration::from_secs(1),
+        spec: FaultSpec::plain(SEQUENCE.name).with(STEPS, steps),
+        drawn: None,
+    };
+    let whole = Stimulus {
+        nodes: 3,
+        ..with_faults(&crate::fixture::valid().plan.stimulus, vec![fault])
+    };
+    let mut night = Night::default().with([run_until(needed, &whole)]);
+
+    for round in 0..100 {
+        let mut running = Vec::new();
+        let mut records = Vec::new();
+        while let Some(next) = (Agenda {
+            night: &night,
+            running: &running,
+        })
+        .experiment(&night.findings[0])
+        {
+            running.push(next.purpose.clone());
+            records.push(Record {
+                purpose: next.purpose,
+                ..run_until(needed, &next.stimulus)
+            });
+        }
+        if records.is_empty() {
+            return (night.findings[0].clone(), round, night.records.len() - 1);
+        }
+
+        night = night.with(records);
+        let examination = &night.findings[0].examination;
+        assert_eq!(examination.repeated(), examination.smallest());
+    }
+    panic!("the examination never ends");
+}
+
+#[test]
+fn six_steps_shrink_in_a_few_rounds_and_keep_a_repair_only_if_it_came_before_the_failure() {
+    for (steps, needed) in [
+        (
+            "pause C; resume C; write at A; crash B; wait 5ms; write at B",
+            "write at A; crash B; start B",
+        ),
+        (
+            "write at A; pause C; resume C; cut A; wait 5ms; wait for leader",
+            "cut A; wait for leader",
+        ),
+        ("cut A; wait for leader", "cut A; wait for leader"),
+    ] {
+        let (finding, rounds, runs) = shrink_in_rounds(steps, needed);
+        let examination = &finding.examination;
+        let result = sequences(&examination.smallest().unwrap().plan.stimulus);
+
+        assert_eq!(result[0].to_string(), needed);
+        assert!(examination.needs_every_step());
+        assert!(rounds <= 14 && runs <= 45, "{rounds} rounds, {runs} runs");
     }
 }

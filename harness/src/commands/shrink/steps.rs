@@ -1,0 +1,71 @@
+//! The steps of a shrunk plan, with all that Ordeal does after them.
+
+use cluster::deployment::actions::OF_MEMBERS;
+use records::faults::sequence::{Sequence, Step};
+use records::plan::Plan;
+use verdict::findings::{Finding, played_at};
+
+/// Returns the lines that list each sequence of the finding's smallest plan, as a replay plays it.
+pub(super) fn lines(finding: &Finding, plan: &Plan) -> Vec<String> {
+    let played = played_at(finding.example());
+    let has_leader = played.is_none_or(|played| played.has_leader);
+    let faults = plan.stimulus.schedule.iter();
+    let sequences = Vec::from_iter(faults.filter_map(|fault| Sequence::of_spec(&fault.spec)));
+
+    let mut lines = Vec::new();
+    for copies in sequences.chunk_by(Sequence::eq) {
+        let sequence = &copies[0];
+        lines.extend(report::sequence::numbered(sequence.sentences(has_leader)));
+        lines.push(format!("steps: {sequence}"));
+        lines.push(format!("afterwards, Ordeal {}", ending(sequence, plan)));
+
+        if copies.len() > 1 {
+            lines.push(format!("the run does all of this {} times", copies.len()));
+        }
+    }
+
+    if played.is_some_and(|played| played.had_ended) {
+        lines.push("the failure shows only in the workload that follows".into());
+    }
+    lines.push(if finding.examination.needs_every_step() {
+        "every step is needed: with fewer steps, the failure is absent or rarer".into()
+    } else {
+        "some steps may not be needed, because experiments are missing".into()
+    });
+    lines
+}
+
+/// Says what Ordeal does after the last step, as a clause without its subject.
+fn ending(sequence: &Sequence, plan: &Plan) -> String {
+    let system = crate::series::system_of(&plan.target).ok();
+    let mut clauses = Vec::new();
+
+    if let steps @ [_, ..] = &sequence.ending()[..] {
+        let repairs = Sequence {
+            steps: steps.into(),
+        };
+        clauses.push(format!("ends the faults ({repairs})"));
+    }
+    for step in &sequence.steps {
+        let Step::Run { action, .. } = step else {
+            continue;
+        };
+
+        let described = system
+            .as_ref()
+            .and_then(|system| system.capabilities().actions.get(action));
+        let clause = if OF_MEMBERS.contains(&action.as_str()) {
+            "restores the members".into()
+        } else if described.is_some_and(|described| described.undo.is_some()) {
+            format!("undoes {action}")
+        } else {
+            continue;
+        };
+        if !clauses.contains(&clause) {
+            clauses.push(clause);
+        }
+    }
+
+    clauses.push("lets the nodes catch up, reads at every node, and writes once".into());
+    clauses.join(", ")
+}
