@@ -37,11 +37,7 @@ fn a_schedule_repeats_the_function_that_a_failpoint_chose() {
         "{chosen:?}"
     );
     let entry = portable::entry(&chosen, &Layout::single(1), |_| None);
-    std::fs::write(
-        directory.path().join("one.toml"),
-        portable::file(&[entry], ""),
-    )
-    .unwrap();
+    std::fs::write(directory.path().join("one.toml"), portable::file(&[entry])).unwrap();
     run(directory.path(), "--schedule one.toml --time 4", 0);
     assert_eq!(first().description, chosen.description);
 }

@@ -25,6 +25,7 @@ mod released;
 mod runner;
 mod s3;
 mod samples;
+mod schedules;
 mod screen;
 mod sealed_store;
 mod sequences;

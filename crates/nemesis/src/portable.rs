@@ -185,12 +185,9 @@ fn keep_power_in(parameters: &mut Value) {
     }
 }
 
-/// Returns the schedule as a TOML file. `about` becomes the comment at its top.
-pub fn file(entries: &[ScheduledFault], about: &str) -> String {
+/// Returns the faults as the tables of a schedule file.
+pub fn file(entries: &[ScheduledFault]) -> String {
     let mut out = String::new();
-    for line in about.lines() {
-        let _ = writeln!(out, "# {line}");
-    }
     for entry in entries {
         let (at, lasts) = (entry.at.as_millis(), entry.lasts.as_millis());
         let fault = &entry.spec.fault;
@@ -315,7 +312,7 @@ mod tests {
         );
 
         let file_path = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file_path.path(), file(&entries, "two\nlines")).unwrap();
+        std::fs::write(file_path.path(), file(&entries)).unwrap();
         let read = schedule::read(
             file_path.path(),
             &Layout::single(5).into(),

@@ -12,7 +12,7 @@ use records::result::checks::CheckVerdict;
 use records::result::node_names::NodeNames;
 use records::run::assertions::Unreached;
 use records::run::load;
-use records::series::record::Record;
+use records::series::record::{Purpose, Record};
 use verdict::failures::{Entry, Known};
 use verdict::findings::{BroadEntry, Finding, State, Summary};
 
@@ -131,6 +131,8 @@ impl CiFinding {
 pub struct CiRun {
     /// What was tested: `node register kill,pause`.
     pub name: String,
+    /// True if it plays one file of a directory of schedules, which `name` then names.
+    pub is_schedule: bool,
     /// Seed of the run. `None` if it never began.
     pub seed: Option<u64>,
     /// Verdict of the run.
@@ -180,7 +182,11 @@ impl CiRun {
 
         CiRun {
             excused_checks: excused.map(String::from).collect(),
-            name: record.combination(),
+            name: match &record.purpose {
+                Purpose::Schedule(name) => name.clone(),
+                _ => record.combination(),
+            },
+            is_schedule: matches!(record.purpose, Purpose::Schedule(_)),
             seed: Some(record.seed),
             verdict: record.verdict(),
             is_excused: known.excuses(&record.failures),

@@ -2,7 +2,7 @@
 //!
 //! `--junit` writes a test suite for each run, and a case for each check. With several runs, an extra first suite lists
 //! the findings. Known failures are marked as skipped. In a run with an unknown verdict, all cases that did not
-//! fail are marked as skipped.
+//! fail are marked as skipped. The files of a directory of schedules share one suite, with a case for each file.
 //!
 //! GitLab shows only the text of an element, and not its attribute `message`. It identifies a test by the names of its suite, its
 //! class and its case, and drops all but the first of equal tests. So these names are unique, and have no count or seed.
@@ -48,7 +48,21 @@ impl UniqueNames {
 pub fn junit(job: &CiJob<'_>) -> String {
     let mut suites = Vec::new();
 
-    if job.headline.is_some() && !job.is_single {
+    let (mut schedules, others): (Vec<_>, Vec<_>) =
+        job.runs.iter().partition(|run| run.is_schedule);
+
+    if !schedules.is_empty() {
+        schedules.sort_by_key(|run| &run.name);
+        let seconds = schedules.iter().map(|run| run.seconds).sum();
+        let cases = schedules
+            .iter()
+            .map(|run| (run.name.clone(), case_of_run(run)));
+        suites.push(suite("schedules", "schedules", seconds, cases.collect()));
+    }
+
+    // The case of a schedule reports its failure already.
+    let has_only_schedules = others.is_empty() && !schedules.is_empty();
+    if job.headline.is_some() && !job.is_single && !has_only_schedules {
         suites.push(suite(
             "findings",
             "failures",
@@ -87,7 +101,7 @@ pub fn junit(job: &CiJob<'_>) -> String {
     }
 
     let mut names = UniqueNames::default();
-    for run in &job.runs {
+    for run in others {
         suites.push(suite(
             &names.next(&run.name),
             &run.name.replace(' ', "."),
@@ -144,15 +158,21 @@ fn cases_of_run(run: &CiRun) -> Vec<(String, Case)> {
     let mut cases =
         Vec::from_iter((run.checks.iter()).map(|one| (one.checker.to_string(), case(one))));
     let has = |valid: Valid| run.checks.iter().any(|check| check.valid == valid);
-    let rest = match run.verdict {
-        RunVerdict::Valid => None,
-        _ if has(Valid::No) => None,
-        RunVerdict::Unknown => (!has(Valid::Unknown)).then(|| Case::Skipped(run.sentence.clone())),
-        _ if run.is_excused => Some(Case::Skipped(format!("known failure: {}", run.sentence))),
-        _ => Some(Case::Failed(run.sentence.clone(), details(run))),
-    };
-    cases.extend(rest.map(|case| ("run".into(), case)));
+    let is_explained = run.verdict == RunVerdict::Valid
+        || has(Valid::No)
+        || run.verdict == RunVerdict::Unknown && has(Valid::Unknown);
+
+    cases.extend((!is_explained).then(|| ("run".into(), case_of_run(run))));
     cases
+}
+
+fn case_of_run(run: &CiRun) -> Case {
+    match run.verdict {
+        RunVerdict::Valid => Case::Passed,
+        RunVerdict::Unknown => Case::Skipped(run.sentence.clone()),
+        _ if run.is_excused => Case::Skipped(format!("known failure: {}", run.sentence)),
+        _ => Case::Failed(run.sentence.clone(), details(run)),
+    }
 }
 
 fn suite(name: &str, class: &str, seconds: f64, cases: Vec<(String, Case)>) -> Html {
@@ -237,6 +257,37 @@ mod tests {
         assert_eq!(
             Vec::from_iter(names).join("; "),
             "findings; node register kill; a; a (2); node register kill (2); a; a (2)"
+        );
+    }
+
+    #[test]
+    fn each_schedule_of_a_directory_is_one_case() {
+        let schedule = |name: &str, verdict| CiRun {
+            name: name.into(),
+            is_schedule: true,
+            ..run(verdict, &[("a", Valid::Yes), ("b", Valid::Yes)])
+        };
+        let file = super::junit(&CiJob {
+            headline: Some("1 finding in 3 runs".into()),
+            runs: vec![
+                schedule("c.toml", RunVerdict::Unknown),
+                schedule("a.toml", RunVerdict::Valid),
+                schedule("b.toml", RunVerdict::Invalid),
+            ],
+            ..CiJob::default()
+        });
+
+        let names = file
+            .split(" name=\"")
+            .skip(2)
+            .filter_map(|rest| rest.split('"').next());
+        assert_eq!(
+            Vec::from_iter(names),
+            ["schedules", "a.toml", "b.toml", "c.toml"]
+        );
+        assert!(
+            file.contains("tests=\"3\" failures=\"1\" errors=\"0\" skipped=\"1\""),
+            "{file}"
         );
     }
 

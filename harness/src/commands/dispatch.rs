@@ -8,7 +8,7 @@ use crate::commands::args::{self, Given, RunArgs, UserCommand};
 use crate::commands::ci::{Ci, Outputs};
 use crate::commands::{
     bench, campaign, check, check_system, completions, demo, doctor, fault_table, list, merge,
-    modes, morning, recall, repeat, shrink, stored_runs, swarm, tour, verify,
+    modes, morning, recall, repeat, schedules, shrink, stored_runs, swarm, tour, verify,
 };
 use crate::scheduler;
 use cluster::os::build;
@@ -18,7 +18,11 @@ use console::{secrets, stdout};
 
 fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, Error> {
     let ci = flags.ci.clone();
-    let mut options = args::options(flags, given, in_all_modes)?;
+    let file = flags.schedule_file()?;
+    let mut options = args::options(flags, given, in_all_modes).map_err(|error| match &file {
+        Some(file) => file.explain(error),
+        None => error,
+    })?;
     let ci = Ci::new(&ci, None)?;
     options.known = ci.known.clone();
     options.say_notes();
@@ -57,13 +61,18 @@ pub fn main(system_files: build::Carried) -> ExitCode {
     secrets::add_credentials(secrets::credentials_in(&texts));
 
     let outputs = Outputs::named_in(args::crash::own_words(&words));
-    let command = args::read(words.into_iter()).inspect(|_| outputs.begin());
+    let command = args::read(words.iter().cloned()).inspect(|_| outputs.begin());
     let done = command.and_then(|(command, mut given)| match command {
         UserCommand::Crash(args) => {
             let flags = args.into_run(&mut given)?;
             run(flags, &given, false)
         }
-        UserCommand::Run(flags) => run(*flags, &given, false),
+        UserCommand::Run(flags) => match &flags.schedule {
+            Some(path) if path.is_dir() && flags.replay.is_none() => {
+                schedules::run(path, &flags, &words)
+            }
+            _ => run(*flags, &given, false),
+        },
         UserCommand::Modes(flags) => run(*flags, &given, true),
         UserCommand::Demo { out } => demo::show(&out),
         UserCommand::Tour { out } => tour::lead(&out),

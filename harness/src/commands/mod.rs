@@ -20,6 +20,7 @@ mod one_finding;
 pub mod recall;
 mod redraw;
 pub mod repeat;
+mod schedules;
 pub mod shrink;
 pub mod stored_runs;
 mod stored_secrets;

@@ -82,7 +82,7 @@ impl RepeatCommand {
 
     /// Returns the flags that produce this plan. Flags without an effect are left out, because the
     /// harness refuses some of them.
-    fn of_plan(&self, plan: &Plan, has_mode: bool) -> String {
+    pub(crate) fn of_plan(&self, plan: &Plan, has_mode: bool) -> String {
         if let Some(run) = &self.replay {
             return format!(" --replay {}", quoted_path(run));
         }
@@ -140,6 +140,7 @@ impl RepeatCommand {
             flags += &format!(" --schedule {name} --interval {interval}");
         } else if let Some(file) = &self.schedule {
             flags += &format!(" --schedule {}", quoted_path(file));
+            flags.extend(plan.is_aimed().then_some(" --cadence aimed"));
         } else if specs.is_empty() {
             flags += " --nemesis none";
         } else {

@@ -110,6 +110,13 @@ impl Slot {
 
         running == 0 || fits || self.has_lull() && running < short_jobs()
     }
+
+    /// Does the same, unless the user has chosen the number of `jobs`.
+    pub fn has_room_among(&self, jobs: Option<usize>, stimulus: &Stimulus) -> bool {
+        jobs.map_or(self.has_room_for(stimulus), |jobs| {
+            self.running.len() < jobs
+        })
+    }
 }
 
 /// A source of plans, with its rule to stop.
@@ -302,7 +309,10 @@ impl<S: Source> Series for Loop<'_, S> {
         let Some(Running { job, .. }) = self.running.get_mut(&number) else {
             return Ok(());
         };
-        if !matches!(job.purpose, Purpose::Search | Purpose::Survey) {
+        if !matches!(
+            job.purpose,
+            Purpose::Search | Purpose::Survey | Purpose::Schedule(_)
+        ) {
             options.plan.origin.command = follow_up::command(options, directory);
             job.options
                 .plan

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 
 use crate::faults::Parse as _;
 use crate::faults::{self, View};
@@ -34,6 +35,9 @@ const MOST: usize = 100_000;
 #[serde(deny_unknown_fields)]
 struct File {
     every: Option<toml::Value>,
+    /// Flags of the run, which the command line reads.
+    #[serde(default)]
+    run: BTreeMap<String, IgnoredAny>,
     #[serde(default)]
     fault: Vec<BTreeMap<String, toml::Value>>,
 }
@@ -57,7 +61,24 @@ pub fn read(
         };
         return schedule.faults(view, time, scale).map_err(problem);
     }
-    let text = text_file::read_at_most(path, MOST_MIB).map_err(|error| {
+    let text = text(path)?;
+    let refuse = |problem: &str| Error::new(exit::USAGE, format!("{}: {problem}", path.display()));
+
+    // A pipe can be read only once, so its flags would have no effect.
+    if !path.is_file() && toml::from_str::<File>(&text).is_ok_and(|file| !file.run.is_empty()) {
+        return Err(refuse(
+            "[run] works only in a regular file: save the schedule first",
+        ));
+    }
+    parse(&text, view, time, 1.0).map_err(|problem| refuse(&problem))
+}
+
+/// Returns the text of a schedule file.
+///
+/// # Errors
+/// Fails with exit code 66 if the file cannot be read, and with 65 if it is no text.
+pub fn text(path: &Path) -> Result<String, Error> {
+    text_file::read_at_most(path, MOST_MIB).map_err(|error| {
         let code = match error.kind() {
             std::io::ErrorKind::InvalidData => exit::DAMAGED,
             _ => exit::MISSING,
@@ -69,9 +90,7 @@ pub fn read(
             _ => format!("cannot read the schedule {}: {error}", path.display()),
         };
         Error::new(code, text)
-    })?;
-    parse(&text, view, time, 1.0)
-        .map_err(|problem| Error::new(exit::USAGE, format!("{}: {problem}", path.display())))
+    })
 }
 
 /// Returns the schedule that comes with Ordeal, if `path` is its name. A file with this name has priority.

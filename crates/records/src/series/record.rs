@@ -162,6 +162,8 @@ pub enum Purpose {
     Search,
     /// It measures the database for a swarm, and may be too short for a verdict.
     Survey,
+    /// It plays the schedule file with this name, which is one of a directory.
+    Schedule(String),
     /// It repeats the run with this seed, which lacked time in an earlier night.
     Retry(u64),
     /// It tests whether the finding with this ID is still there.

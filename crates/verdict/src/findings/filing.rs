@@ -257,7 +257,9 @@ impl Night {
                 let earlier = &self.records[occurrence.record];
                 earlier.seed == record.seed && earlier.combination() == record.combination()
             }),
-            Purpose::Survey | Purpose::Retry(_) | Purpose::Audit { .. } => false,
+            Purpose::Survey | Purpose::Schedule(_) | Purpose::Retry(_) | Purpose::Audit { .. } => {
+                false
+            }
         }
     }
 

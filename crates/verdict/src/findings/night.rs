@@ -125,7 +125,9 @@ impl Night {
         // A failed run whose record names no failure is repeated in the same way.
         let needs_retry = |record: &&Record| {
             let is_unnamed = record.failures.is_empty() && record.start_crashes.is_empty();
-            !record.purpose.is_about_finding() && (record.lacked_time || is_unnamed)
+            let is_planned_again =
+                record.purpose.is_about_finding() || matches!(record.purpose, Purpose::Schedule(_));
+            !is_planned_again && (record.lacked_time || is_unnamed)
         };
         let tonight = self.records.iter().filter(needs_retry);
 
@@ -231,6 +233,7 @@ impl Night {
                 .entry(record.system.clone())
                 .or_default()
                 .add(&record.tried),
+            Purpose::Schedule(_) => {}
             Purpose::Retry(seed) => self
                 .retries
                 .retain(|retry| retry.plan.stimulus.seed != seed),

@@ -184,6 +184,10 @@ impl<'a> Summary<'a> {
         gaps.find(|unmet| !unmet.is_forgivable())
     }
 
+    fn is_searching(&self) -> bool {
+        self.runs.iter().any(|run| run.purpose == Purpose::Search)
+    }
+
     /// Returns true if most runs of one of the systems proved nothing.
     pub fn proves_too_little(&self) -> bool {
         let systems = BTreeSet::from_iter(self.runs.iter().map(|run| &run.system));
@@ -192,6 +196,7 @@ impl<'a> Summary<'a> {
             // A short survey, or repeats of one small plan, must not make up for a search that proved nothing.
             let says_little = |run: &Record| match run.purpose {
                 Purpose::Survey => run.verdict() == RunVerdict::Valid,
+                Purpose::Schedule(_) => self.is_searching() && run.verdict() == RunVerdict::Valid,
                 Purpose::Repeat(_) => {
                     run.failures.is_empty() || self.known.standing(run) != Standing::Unproven
                 }
@@ -382,7 +387,7 @@ fn without_directories(system: &str) -> &str {
 fn counts_for_job(record: &Record, known: &Known) -> bool {
     match record.purpose {
         _ if record.verdict() == RunVerdict::Aborted(exit::INTERNAL) => true,
-        Purpose::Search | Purpose::Retry(_) => true,
+        Purpose::Search | Purpose::Schedule(_) | Purpose::Retry(_) => true,
         Purpose::Survey => {
             record.verdict() != RunVerdict::Unknown
                 || record.lacked_time

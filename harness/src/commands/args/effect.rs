@@ -50,7 +50,7 @@ const WITH_REPLAY: &[&str] = &[
 ];
 
 /// Flags that also have an effect on the replay of a finding. They change its target or its contract.
-const WITH_FINDING: &[&str] = &[
+pub const WITH_FINDING: &[&str] = &[
     "system",
     "upgrade-to",
     "node-flag",
@@ -93,7 +93,8 @@ impl Given {
     }
 
     /// Returns the other flags.
-    pub(super) fn without(&self, flag: &str) -> Given {
+    #[must_use]
+    pub fn without(&self, flag: &str) -> Given {
         let mut others = self.0.clone();
         others.remove(flag);
         Given(others)
@@ -327,8 +328,10 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
     if is_scheduled {
         let why = "the schedule decides which faults act and when";
         add("nemesis", why, true);
-        // The default value is harmless, because the report then claims nothing false.
-        add("cadence", why, args.cadence != Cadence::Classic.word());
+        // The default value is harmless, because the report then claims nothing false. After aimed faults, clients read everywhere.
+        if args.cadence != Cadence::Aimed.word() {
+            add("cadence", why, args.cadence != Cadence::Classic.word());
+        }
         let other = |interval: Duration| interval != Duration::from_secs(1);
         // It stretches the times of a named schedule.
         if plan.stimulus.schedule_name.is_none() {

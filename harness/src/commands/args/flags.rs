@@ -109,15 +109,16 @@ pub struct RunArgs {
     /// for node].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true, help_heading = FAULTS)]
     pub episode: Option<Duration>,
-    /// Number of concurrent episodes of --nemesis swarm [default: as many as CPU and memory allow].
+    /// Number of concurrent runs of --nemesis swarm, or of a directory of schedules [default: as many as CPU and memory allow].
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = whole::<u16>(1, 64), hide_short_help = true, help_heading = FAULTS)]
     pub jobs: Option<u16>,
     /// Do not measure code coverage during --nemesis swarm.
     #[arg(long, hide_short_help = true, help_heading = FAULTS)]
     pub no_coverage: bool,
-    /// Inject faults from a schedule instead of at random. Give a TOML file that lists faults with their times, or a
-    /// name from `ordeal list schedules`. --interval scales the times of a named schedule.
-    #[arg(long, value_name = "FILE|NAME", hide_short_help = true, help_heading = FAULTS)]
+    /// Inject faults from a schedule instead of at random. Give a TOML file that lists faults with their times, a
+    /// directory of such files, which run side by side, or a name from `ordeal list schedules`. --interval scales the
+    /// times of a named schedule.
+    #[arg(long, value_name = "PATH|NAME", hide_short_help = true, help_heading = FAULTS)]
     pub schedule: Option<PathBuf>,
     /// Repeat the run in this directory, with the same faults on the same nodes at the same times. Flags that would
     /// change the run are refused. Given the directory of a finding (a bug that a swarm or campaign found), Ordeal
@@ -304,6 +305,9 @@ pub struct CampaignArgs {
     /// The database's binary or image.
     #[arg(long, value_name = "FILE")]
     pub binary: Option<String>,
+    /// Begin with one run of each schedule file in this directory, such as your regression tests.
+    #[arg(long, value_name = "DIRECTORY")]
+    pub schedule: Option<PathBuf>,
     /// Time limit of the whole campaign, such as 90m or 2h [default: the budget of the preset or the campaign file;
     /// otherwise no limit].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(BUDGET[0], BUDGET[1]))]

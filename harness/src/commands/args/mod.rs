@@ -17,6 +17,8 @@ mod refusal;
 mod replay;
 #[cfg(test)]
 mod round_trip;
+pub mod run_table;
+pub mod schedule_file;
 mod swarm;
 
 use std::ffi::OsString;
@@ -28,6 +30,7 @@ use clap_complete::Shell;
 use sandbox::isolation::Wanted;
 use sandbox::links::LinkBackend;
 
+use crate::commands::args::schedule_file::ScheduleFile;
 use crate::commands::check_system::CheckSystemArgs;
 use crate::commands::stored_runs;
 use crate::run;
@@ -50,7 +53,7 @@ use verdict::checks::{MAX_BUDGET, USUAL_BUDGET};
 use verdict::keep::Keep;
 
 pub use crate::commands::args::bench::{BenchArgs, Load};
-pub use crate::commands::args::effect::Given;
+pub use crate::commands::args::effect::{Given, WITH_FINDING};
 pub use crate::commands::args::flags::{
     BUDGET, CampaignArgs, CiArgs, InterruptedIs, MergeArgs, RecallArgs, RunArgs, ShrinkArgs,
     TableArgs, UnknownIs,
@@ -157,13 +160,38 @@ pub enum UserCommand {
     },
 }
 
-/// Reads the command line. `--help` and `--version` print and end the process with 0.
+/// Reads the command line, with the flags in its schedule file. `--help` and `--version` print and end the process with 0.
 ///
 /// # Errors
 /// Exit code 64 if a flag is unknown or invalid.
 pub fn read(arguments: impl Iterator<Item = OsString>) -> Result<(UserCommand, Given), Error> {
+    let words = Vec::from_iter(arguments);
+    let (mut command, mut given) = parse(words.clone())?;
+
+    if let UserCommand::Run(args) | UserCommand::Modes(args) = &mut command
+        && let Some(file) = args.schedule_file()?
+    {
+        (*args, given) = file.join(&words).map_err(|error| file.explain(error))?;
+    }
+    Ok((command, given))
+}
+
+impl RunArgs {
+    /// Reads the flags in the file of `--schedule`. `None` without such a file, and for a pipe, which can be read only once.
+    ///
+    /// # Errors
+    /// As for [`ScheduleFile::read`].
+    pub fn schedule_file(&self) -> Result<Option<ScheduleFile>, Error> {
+        let path = self
+            .schedule
+            .as_deref()
+            .filter(|path| path.is_file() && self.replay.is_none());
+        path.map(ScheduleFile::read).transpose()
+    }
+}
+
+fn parse(arguments: Vec<OsString>) -> Result<(UserCommand, Given), Error> {
     let mut command = with_overview();
-    let arguments = Vec::from_iter(arguments);
     let subcommand = arguments
         .get(1)
         .and_then(|first| command.find_subcommand(first))

@@ -268,7 +268,7 @@ pub fn same_binary(earlier: &Target, noun: &str) -> Option<PathBuf> {
 }
 
 /// Returns `system` with the variant of `earlier`, unless it names one. On another machine only the path differs.
-fn with_variant_of(earlier: &str, system: &str) -> String {
+pub(super) fn with_variant_of(earlier: &str, system: &str) -> String {
     match (variants::split(earlier).1, variants::split(system).1) {
         (Some(variant), None) => format!("{system}:{variant}"),
         _ => system.into(),

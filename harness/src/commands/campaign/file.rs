@@ -1,12 +1,13 @@
 //! Campaign file: reads it, and finds all its mistakes before the first run.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
+use crate::commands::args::run_table::{OF_COMMAND, one_text, written_out};
 use crate::commands::args::{self, BUDGET, paths};
 use crate::commands::campaign::mistakes::Mistakes;
 use console::closest::no_such;
@@ -24,31 +25,21 @@ const FIELDS: &[&str] = &[
     "systems",
     "workloads",
     "faults",
+    "schedules",
     "rounds",
     "budget",
     "jobs",
     "examine",
     "run",
 ];
-/// Flags of a run that `[run]` must not have, and what to use instead.
+/// Further flags of a run that `[run]` must not have, and what to use instead.
 const ELSEWHERE: &[(&str, &str)] = &[
     ("system", "use systems, above [run]"),
     ("workload", "use workloads, above [run]"),
     ("nemesis", "use faults, above [run]"),
-    ("schedule", "use faults, above [run]"),
+    ("schedule", "use schedules or faults, above [run]"),
     ("repeat", "use rounds, above [run]"),
-    ("replay", "drop it"),
     ("seed", "drop it, as each run gets a fresh seed"),
-    ("env", "use pass-env, as the value may be a secret"),
-    ("out", "use --out"),
-    ("keep", "use --keep"),
-    ("junit", "use --junit"),
-    ("github", "use --github"),
-    ("known", "use --known"),
-    ("unknown-is", "use --unknown-is"),
-    ("live", "drop it"),
-    ("quiet", "drop it"),
-    ("json-lines", "drop it"),
 ];
 
 /// Content of a campaign file.
@@ -62,6 +53,8 @@ pub struct CampaignFile {
     pub draws_workloads: bool,
     /// Values of `--nemesis`, one for each run of a round.
     pub faults: Vec<String>,
+    /// Directory of the schedules that run first.
+    pub schedules: Option<PathBuf>,
     /// Number of runs of each combination. `None` if the budget limits them.
     pub rounds: Option<u32>,
     /// Time for all runs.
@@ -129,6 +122,10 @@ pub fn read(file: &str, text: &str, systems: &[String]) -> Result<CampaignFile, 
         workloads: reader.workloads.clone(),
         draws_workloads: !table.contains_key("workloads"),
         faults: reader.faults.clone(),
+        schedules: reader.value(&table, "schedules", |text| match text {
+            "" => Err("write the path of one directory".into()),
+            _ => Ok(Path::new(file).with_file_name(text)),
+        }),
         rounds: reader.value(&table, "rounds", whole::<u32>(1, 1_000_000)),
         budget: reader.value(&table, "budget", time(BUDGET[0], BUDGET[1])),
         jobs: reader.value(&table, "jobs", whole::<u16>(1, 64)),
@@ -346,7 +343,11 @@ impl<'a> Reader<'a> {
         let mut flags = Vec::new();
         for (key, value) in run_table {
             let (at, name) = (key.span().start, key.get_ref().as_ref());
-            if let Some((_, instead)) = ELSEWHERE.iter().find(|(known, _)| *known == name) {
+            if let Some((_, instead)) = OF_COMMAND
+                .iter()
+                .chain(ELSEWHERE)
+                .find(|(known, _)| *known == name)
+            {
                 self.mistake(at, format!("{name} does not belong into [run]: {instead}"));
                 continue;
             }
@@ -359,30 +360,6 @@ impl<'a> Reader<'a> {
             }
         }
         flags
-    }
-}
-
-/// Writes a field of `[run]` as flags.
-fn written_out(name: &str, value: &DeValue<'_>) -> Vec<String> {
-    match value {
-        DeValue::Boolean(true) => vec![format!("--{name}")],
-        DeValue::Boolean(false) => Vec::new(),
-        DeValue::Array(list) => {
-            let values = list.iter().map(Spanned::get_ref);
-            values.flat_map(|value| written_out(name, value)).collect()
-        }
-        value => vec![format!("--{name}={}", one_text(value).unwrap_or_default())],
-    }
-}
-
-/// Returns a text or a number as the user would write it on the command line.
-fn one_text(value: &DeValue<'_>) -> Option<String> {
-    match value {
-        DeValue::String(text) => Some(text.to_string()),
-        DeValue::Integer(number) => Some(number.to_string()),
-        DeValue::Boolean(yes) => Some(yes.to_string()),
-        DeValue::Float(number) => Some(number.to_string()),
-        _ => None,
     }
 }
 

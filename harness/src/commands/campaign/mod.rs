@@ -7,6 +7,7 @@ pub mod nights;
 mod plan;
 mod queue;
 mod reproducers;
+mod schedules;
 mod source;
 mod tested;
 
@@ -19,7 +20,7 @@ use crate::commands::ci::{Ci, Ending};
 use crate::commands::morning::Morning;
 use crate::commands::swarm::{idle_faults, print_gaps, print_idle};
 use crate::scheduler::{Limits, Scheduler, usual_jobs};
-use crate::series::{self, Break, Budget, CoverageWatch, Retention};
+use crate::series::{self, Break, Budget, CoverageWatch, Job, Retention};
 use console::exit::{self, Error, RunVerdict};
 use console::secrets::placeholders;
 use console::stdout::{self, print_line};
@@ -77,7 +78,13 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
         labels.extend(credentials::in_labels(&args.labels.given));
     }
 
-    let description = describe(args, &file, &source.name, &combinations);
+    let mut schedules = schedules::plan(args, &file, &out)?;
+    for job in &mut schedules {
+        job.options.known = ci.known.clone();
+        job.options.assumes_change = args.assume_changed;
+    }
+
+    let description = describe(args, &file, &source.name, &combinations, &schedules);
     let mut journal = nights::open(&out, &description)?;
     if args.fresh && !journal.results().is_empty() {
         journal.begin_anew()?;
@@ -111,9 +118,11 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
             budget: file.budget.map(Budget::hard),
             jobs: file.jobs.map(usize::from),
             examines: file.examine,
+            shard: args.shard,
         },
         known: &ci.known,
         combinations: combinations.all,
+        schedules,
         queue: queue.peekable(),
         names: journal.results().keys().cloned().collect(),
         night: nights::read(journal.earlier(), journal.current(), &out)?,
@@ -151,6 +160,9 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     let stopped = ended
         .as_ref()
         .map_or(Some("it broke off"), |broken| broken.map(Break::reason));
+    if stopped.is_none() {
+        campaign.note_missed_schedules();
+    }
     let concluded = conclude(&mut campaign, &journal, stopped, &ci);
     match ended.and(concluded) {
         Err(error)
@@ -173,6 +185,7 @@ fn read(args: &CampaignArgs, source: &Source) -> Result<CampaignFile, Error> {
     let mut file = file::read(&source.place, &source.text, &args.system)?;
     file.jobs = args.jobs.or(file.jobs);
     file.budget = args.budget.or(file.budget);
+    file.schedules = args.schedule.clone().or(file.schedules);
     // Without a budget the campaign would never end.
     file.rounds = file.rounds.or(file.budget.is_none().then_some(1));
 
@@ -351,12 +364,18 @@ fn describe(
     file: &CampaignFile,
     name: &str,
     combinations: &Combinations,
+    schedules: &[Job],
 ) -> Description {
     let own = file
         .systems
         .iter()
         .filter_map(|name| databases::file::path_in(name));
-    let files = own.map(|path| crc32c::crc32c(&fs::read(path).unwrap_or_default()));
+    let scheduled = schedules
+        .iter()
+        .filter_map(|job| job.options.command.schedule.as_deref());
+    let files = own
+        .chain(scheduled)
+        .map(|path| crc32c::crc32c(&fs::read(path).unwrap_or_default()));
     let plans = combinations
         .all
         .iter()
@@ -394,6 +413,12 @@ fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
         campaign.morning.out.display()
     ));
 
+    if let schedules @ 1.. = campaign.waiting_schedules().count() {
+        stdout::complain(&format!(
+            "it begins with {}",
+            counted(schedules, "schedule")
+        ));
+    }
     if let left_out @ 1.. = campaign.morning.left_out.len() {
         stdout::complain(&format!(
             "{} cannot run here: the page says why",

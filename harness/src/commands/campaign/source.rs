@@ -9,12 +9,15 @@ use workloads::bank;
 use crate::commands::campaign::plan::Combination;
 use crate::commands::campaign::queue::Queue;
 use crate::commands::morning::Morning;
+use crate::commands::schedules;
+use crate::run::options::RunOptions;
 use crate::scheduler::{Outcome, short_jobs, usual_jobs};
 use crate::series::{self, Budget, CoverageWatch, Job, Retention, Slot, Source};
 use console::exit::Error;
 use console::stdout;
 use records::plan::{Plan, Stimulus};
 use records::run::assertions::Reach;
+use records::series::campaign::Shard;
 use records::series::record::{Purpose, Record};
 use verdict::failures::Known;
 use verdict::findings::{Agenda, Finding, FollowUp, Night, Summary};
@@ -35,6 +38,8 @@ pub struct Settings {
     pub jobs: Option<usize>,
     /// True if new findings are confirmed, shrunk and controlled.
     pub examines: bool,
+    /// The part of the campaign that this machine does. `None` stands for all.
+    pub shard: Option<Shard>,
 }
 
 /// A campaign on its way.
@@ -45,6 +50,8 @@ pub struct Campaign<'a> {
     pub known: &'a Known,
     /// What it tests.
     pub combinations: Vec<Combination>,
+    /// The runs of its schedules, which come first.
+    pub schedules: Vec<Job>,
     /// The runs with fresh seeds.
     pub queue: Peekable<Queue>,
     /// Names of the runs that have begun, or that ended in an earlier process.
@@ -63,8 +70,8 @@ impl Campaign<'_> {
     /// Marks the findings whose plans cannot run tonight, and drops such retries.
     pub fn note_misfits(&mut self) {
         let misfit = |system: &str, plan: &Plan, finding: Option<&Finding>| {
-            let today = match self.combination_for(system, &plan.stimulus) {
-                Ok(position) => &self.combinations[position].draws.options,
+            let today = match self.options_for(system, &plan.stimulus) {
+                Ok((_, today)) => today,
                 Err(reason) => return Some(reason),
             };
             series::misfit(plan, today).or_else(|| finding?.ruled_out_by(&today.plan.contract))
@@ -90,7 +97,44 @@ impl Campaign<'_> {
         }
     }
 
-    /// Returns the position of the combination whose target and contract a follow-up takes, or says why there is none.
+    /// Returns the runs of this shard's schedules that have not begun.
+    pub fn waiting_schedules(&self) -> impl Iterator<Item = &Job> {
+        let all = self.schedules.iter().enumerate();
+        let own = all
+            .filter(|(position, _)| self.settings.shard.is_none_or(|shard| shard.has(*position)));
+        own.map(|(_, job)| job)
+            .filter(|job| !self.names.contains(&job.name))
+    }
+
+    /// Keeps the night from passing if its budget has ended before a schedule could run.
+    pub fn note_missed_schedules(&mut self) {
+        let waiting = self.waiting_schedules();
+        for record in
+            Vec::from_iter(waiting.map(|job| schedules::missed(job, "the budget has ended")))
+        {
+            self.night.add(record);
+        }
+    }
+
+    /// Returns the options whose target and contract a follow-up takes, after the position of a combination that is like
+    /// it. Otherwise says why there are none.
+    fn options_for(
+        &self,
+        system: &str,
+        stimulus: &Stimulus,
+    ) -> Result<(usize, &RunOptions), String> {
+        let position = self.combination_for(system, stimulus);
+
+        // The failure of a schedule may need the settings in its file.
+        let mut scheduled = self.schedules.iter().map(|job| &job.options);
+        match scheduled
+            .find(|own| own.plan.target.system == system && own.plan.stimulus.seed == stimulus.seed)
+        {
+            Some(options) => Ok((position.unwrap_or(0), options)),
+            None => position.map(|position| (position, &self.combinations[position].draws.options)),
+        }
+    }
+
     fn combination_for(&self, system: &str, stimulus: &Stimulus) -> Result<usize, String> {
         let all = self.combinations.iter().enumerate();
         let own = all.filter(|(_, combination)| combination.system == system);
@@ -248,14 +292,14 @@ impl Campaign<'_> {
     /// Returns the run of a follow-up. `None` if it does not fit into the budget.
     fn job_of(&self, follow_up: FollowUp, slot: &Slot) -> Option<Job> {
         let system = &follow_up.system;
-        let position = self.combination_for(system, &follow_up.stimulus).ok()?;
+        let (position, today) = self.options_for(system, &follow_up.stimulus).ok()?;
         let draws = &self.combinations[position].draws;
         if self.is_dead(system) || !draws.fits(follow_up.stimulus.time, self.left(slot)) {
             return None;
         }
 
         let name = self.free_name(&follow_up.title)?;
-        series::job_of(follow_up, name, position, &draws.options).ok()
+        series::job_of(follow_up, name, position, today).ok()
     }
 
     /// Says what a run was for. A run of the swarm has the workload and the faults that were drawn.
@@ -322,6 +366,15 @@ impl Source for Campaign<'_> {
     type Entry = Record;
 
     fn next(&mut self, slot: &Slot) -> Option<Job> {
+        let schedule = self.waiting_schedules().next().cloned();
+        if let Some(job) = schedule.filter(|_| !self.left(slot).is_zero()) {
+            if !slot.has_room_among(self.settings.jobs, &job.options.plan.stimulus) {
+                return None;
+            }
+            self.names.insert(job.name.clone());
+            return Some(job);
+        }
+
         if !self.has_room(slot) {
             return None;
         }

@@ -5,6 +5,7 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
+use crate::commands::args::schedule_file;
 use crate::commands::morning::write;
 use crate::run::FailedState;
 use console::exit::{self, Error};
@@ -90,15 +91,14 @@ pub fn describe(finding: &Finding, directory: &Path) -> Result<(), Error> {
     let plan = finding.examination.smallest().map(|case| &case.plan);
     match plan.filter(|plan| !plan.stimulus.schedule.is_empty() && is_by_roles(&plan.stimulus)) {
         Some(plan) => {
-            let about = format!(
-                "The faults of {}, which fails in {}.",
+            let text = format!(
+                "# The faults of {}, which fails in {}.\n\n{}{}",
                 finding.id,
-                finding.examination.reproduced()
+                finding.examination.reproduced(),
+                schedule_file::table_of(plan),
+                portable::file(&plan.stimulus.schedule)
             );
-            write(
-                &directory.join(SCHEDULE),
-                &portable::file(&plan.stimulus.schedule, &about),
-            )
+            write(&directory.join(SCHEDULE), &text)
         }
         None => files::remove(&directory.join(SCHEDULE)).map_err(unwritable),
     }

@@ -1,6 +1,5 @@
 //! The steps of a shrunk plan, with all that Ordeal does after them.
 
-use cluster::deployment::actions::OF_MEMBERS;
 use records::faults::sequence::{Sequence, Step};
 use records::plan::Plan;
 use verdict::findings::{Finding, played_at};
@@ -17,7 +16,7 @@ pub(super) fn lines(finding: &Finding, plan: &Plan) -> Vec<String> {
         let sequence = &copies[0];
         lines.extend(report::sequence::numbered(sequence.sentences(has_leader)));
         lines.push(format!("steps: {sequence}"));
-        lines.push(format!("afterwards, Ordeal {}", ending(sequence, plan)));
+        lines.push(format!("afterwards, Ordeal {}", ending(sequence)));
 
         if copies.len() > 1 {
             lines.push(format!("the run does all of this {} times", copies.len()));
@@ -36,36 +35,19 @@ pub(super) fn lines(finding: &Finding, plan: &Plan) -> Vec<String> {
 }
 
 /// Says what Ordeal does after the last step, as a clause without its subject.
-fn ending(sequence: &Sequence, plan: &Plan) -> String {
-    let system = crate::series::system_of(&plan.target).ok();
-    let mut clauses = Vec::new();
+fn ending(sequence: &Sequence) -> String {
+    let mut text = String::new();
 
-    if let steps @ [_, ..] = &sequence.ending()[..] {
-        let repairs = Sequence {
-            steps: steps.into(),
-        };
-        clauses.push(format!("ends the faults ({repairs})"));
+    let steps = sequence.ending();
+    if !steps.is_empty() {
+        text += &format!("ends the faults ({}), ", Sequence { steps });
     }
-    for step in &sequence.steps {
-        let Step::Run { action, .. } = step else {
-            continue;
-        };
-
-        let described = system
-            .as_ref()
-            .and_then(|system| system.capabilities().actions.get(action));
-        let clause = if OF_MEMBERS.contains(&action.as_str()) {
-            "restores the members".into()
-        } else if described.is_some_and(|described| described.undo.is_some()) {
-            format!("undoes {action}")
-        } else {
-            continue;
-        };
-        if !clauses.contains(&clause) {
-            clauses.push(clause);
-        }
+    if sequence
+        .steps
+        .iter()
+        .any(|step| matches!(step, Step::Run { .. }))
+    {
+        text += "runs the undo of each action that has one, restores any changed members, ";
     }
-
-    clauses.push("lets the nodes catch up, reads at every node, and writes once".into());
-    clauses.join(", ")
+    text + "lets the nodes catch up, reads at every node, and writes once"
 }
