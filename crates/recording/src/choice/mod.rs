@@ -195,6 +195,7 @@ enum Priority {
     FailedSync,
     FirstTear,
     FirstStart,
+    RemovalInCopy,
     ByRank,
     /// It gets the turn only if no other series has a state.
     Spare,
@@ -377,7 +378,7 @@ impl<T: Clone> Choice<T> {
         self.series.push(Series {
             kind: number_of_kind,
             survivors,
-            rank: first_rank(kind.occasion, survivors)
+            rank: first_rank(kind, survivors)
                 + u32::from(is_minor)
                 + u32::from(has_only_tested_steps)
                 + 2 * (earlier_tries + 1).ilog2(),
@@ -439,6 +440,15 @@ impl<T: Clone> Choice<T> {
                 && self.is_new(*number)
             {
                 return (Priority::FirstStart, series.rank, kind.rarity);
+            }
+            // A recovery that removes a file too early destroys the only copy of some data.
+            if is_turn_of_copy
+                && kind.is_of_copy
+                && series.survivors == Survivors::Everything
+                && points::is_removal(&kind.name)
+                && self.is_new(*number)
+            {
+                return (Priority::RemovalInCopy, series.rank, kind.rarity);
             }
             if kind.is_of_copy && !is_turn_of_copy {
                 return (Priority::Spare, series.rank, kind.rarity);
@@ -691,8 +701,10 @@ impl Rules {
 }
 
 /// Returns 0 for the states with which a kind of crash point begins, and more for those that come later.
-fn first_rank(occasion: Occasion, survivors: Survivors) -> u32 {
-    match (occasion, survivors) {
+fn first_rank(kind: &Kind, survivors: Survivors) -> u32 {
+    match (kind.occasion, survivors) {
+        // A removal cannot be taken back, so it must not overtake the change that has made its file obsolete.
+        (_, Survivors::AllButName(1)) if points::is_removal(&kind.name) => 0,
         // Before a sync, the loss of everything mostly repeats the state after the previous sync.
         (Occasion::BeforeSync, Survivors::Nothing) => 2,
         // A rename that survives without the data of its file is among the most common bugs.

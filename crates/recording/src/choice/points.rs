@@ -25,6 +25,12 @@ const MOST_KINDS: usize = 2000;
 /// Beginning of the kinds of the points during the first start.
 pub(super) const FIRST_START: &str = "first start: ";
 
+/// Beginning of the kinds of a copy's points.
+const OF_COPY: &str = "after a crash: ";
+
+/// Beginning of a step that removes a file.
+const DELETE: &str = "delete ";
+
 /// Part of the name of a reply that comes while pages of a failed sync are only in the cache.
 pub(super) const AFTER_FAILED_SYNC: &str = "with pages of a failed sync";
 
@@ -109,6 +115,11 @@ struct Search<'a> {
 /// Returns the step that the name of a kind begins with, and the earlier step if the name has one.
 pub(super) fn steps_of(kind: &str) -> impl Iterator<Item = &str> {
     kind.trim_start_matches(FIRST_START).splitn(2, " after ")
+}
+
+/// Returns true if the points of a kind follow the removal of a file after the first start.
+pub(super) fn is_removal(kind: &str) -> bool {
+    kind.trim_start_matches(OF_COPY).starts_with(DELETE)
 }
 
 /// Returns the kinds in the order in which they first occur.
@@ -376,7 +387,7 @@ impl Search<'_> {
             }
             Change::Exchanged { .. } => return Some(("exchange".into(), Occasion::AfterName)),
             Change::Removed { .. } => {
-                return Some((format!("delete {old_label}"), Occasion::AfterName));
+                return Some((format!("{DELETE}{old_label}"), Occasion::AfterName));
             }
             Change::Created { file, .. } => ("create".into(), file, Occasion::AfterName),
             Change::Linked { file, .. } => {
@@ -423,7 +434,7 @@ impl Search<'_> {
     /// The model must be at the point's position.
     fn found(&self, point: Point, kind: String) -> Found {
         let kind = if self.timeline.is_of_copy() {
-            format!("after a crash: {kind}")
+            format!("{OF_COPY}{kind}")
         } else if self.model.ready.is_none() {
             format!("{FIRST_START}{kind}")
         } else {
