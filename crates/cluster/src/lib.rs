@@ -97,6 +97,7 @@ pub struct Cluster {
     was_ready: AtomicBool,
     /// True if no node may start any more.
     is_over: AtomicBool,
+    hold: health::hold::Hold,
     /// What operator actions have left to do.
     pending: members::actions::Pending,
     behaviour: Arc<Behaviour>,
@@ -313,6 +314,7 @@ impl Cluster {
             blocks: Mutex::default(),
             was_ready: AtomicBool::new(false),
             is_over: AtomicBool::new(false),
+            hold: Default::default(),
             pending: members::actions::Pending::default(),
             behaviour: Arc::default(),
             sdk: None,
@@ -366,9 +368,10 @@ impl Cluster {
         self.began
     }
 
-    /// Returns the time since the run began, in nanoseconds.
+    /// Returns the time since the run began, in nanoseconds. It stops when the cluster is held.
     pub fn now_ns(&self) -> u64 {
-        nanos(self.began.elapsed())
+        let stopped_ns = self.hold.since_ns.get().copied();
+        stopped_ns.unwrap_or_else(|| nanos(self.began.elapsed()))
     }
 
     /// Returns the addresses and folders of the run.

@@ -39,6 +39,10 @@ pub(super) async fn at_new_failure(
             .or_else(|| crash(plan, cluster, stop))
             .or_else(|| assertion(cluster, stop));
         if let Some(failure) = failure {
+            // The signal to stop would heal the faults.
+            if stop.shell.is_some() {
+                cluster.begin_hold();
+            }
             progress.line(&format!("{failure}; the run ends here"));
             stop.sender.send_replace(true);
             return;

@@ -21,7 +21,7 @@ use super::phases::ending::PhaseRecords;
 use super::phases::{self, Phases, Testbed};
 use super::progress::Progress;
 use super::stop::{self, Stop};
-use super::{images, log_stamps, panics, program, upgrade};
+use super::{images, log_stamps, panics, program, traffic, upgrade};
 use cluster::Cluster;
 use cluster::disks::Disks;
 use cluster::network::addresses::RunAddresses;
@@ -59,7 +59,11 @@ impl Execution<'_> {
         temporary: Option<&Path>,
         for_clients: &Handle,
     ) -> Result<(), Error> {
-        let stop = Stop::new(self.options.known.clone(), self.options.sought.clone());
+        let stop = Stop::new(
+            self.options.known.clone(),
+            self.options.sought.clone(),
+            self.options.shell.clone(),
+        );
         tokio::spawn(stop::on_interrupt(
             stop.clone(),
             self.progress.clone(),
@@ -367,8 +371,12 @@ impl Execution<'_> {
             old_keys,
         };
         let build = BuildWatch::start(options, &binaries.system, &**cluster.deployment(), folder);
+        if let Some(most_mb) = options.pcap_mb {
+            traffic::start(cluster, most_mb)?;
+        }
         let ended = panics::forbid(phases.run(for_clients)).await;
         cluster.processes().end_for_good();
+        traffic::finish(cluster, self.progress);
         drop(stamper);
 
         let build_result = build.finish(folder);

@@ -2,11 +2,11 @@
 
 use serde_json::json;
 
-use crate::run::progress::Progress;
+use crate::run::phases::Testbed;
+use crate::run::shell;
 use cluster::Cluster;
 use console::exit::Error;
 use records::node::NodeId;
-use records::plan::Plan;
 use records::run::assertions::Assertions;
 use records::run::cause::{self, Cause, Kind};
 use records::run::stacks::Occasion;
@@ -15,13 +15,15 @@ use verdict::failures::Records;
 
 /// Ends the nodes of a run in which no client worked, writes `verdict.json`, and sends the verdict to
 /// programs. Returns the failure with its cause added.
-pub async fn record(
-    plan: &Plan,
-    cluster: &Cluster,
-    mut error: Error,
-    interrupted: bool,
-    progress: &Progress,
-) -> Error {
+pub(super) async fn record(testbed: Testbed<'_>, mut error: Error) -> Error {
+    let Testbed {
+        plan,
+        cluster,
+        progress,
+        stop,
+        ..
+    } = testbed;
+    let interrupted = stop.by_user();
     let folder = cluster.addresses().folder();
 
     let effort = cluster.seen().old_data;
@@ -31,6 +33,23 @@ pub async fn record(
     let mut causes = None;
     if !interrupted && !has_failed_hook && !lacks_old_data {
         causes = Some(diagnose(cluster, &mut error).await);
+    }
+    shell::open(
+        testbed,
+        &format!(
+            "The cluster is held after its failed start: {}",
+            error.message
+        ),
+    );
+
+    if let Some(causes) = &causes
+        && causes.iter().all(|cause| cause.exit.is_none())
+    {
+        let suspects = Vec::from_iter(causes.iter().filter_map(|cause| NodeId::parse(&cause.node)));
+        cluster
+            .diagnosis()
+            .end_with_stacks(Occasion::FailedStart, &suspects)
+            .await;
     }
     cluster.processes().end();
 
@@ -96,14 +115,6 @@ async fn diagnose(cluster: &Cluster, error: &mut Error) -> Vec<Cause> {
     error.message = cause::explained(std::mem::take(&mut error.message), &causes);
     if log.exists() {
         error.message += &format!("; see {}", log.display());
-    }
-
-    if !has_ended {
-        let suspects = Vec::from_iter(causes.iter().filter_map(|cause| NodeId::parse(&cause.node)));
-        cluster
-            .diagnosis()
-            .end_with_stacks(Occasion::FailedStart, &suspects)
-            .await;
     }
     causes
 }

@@ -8,6 +8,7 @@ use crate::run::FailedState;
 use crate::run::program::ProgramOptions;
 use crate::run::progress::{Progress, Style};
 use crate::run::repeat_command::RepeatCommand;
+use crate::run::shell::Shell;
 use crate::run::sought::Sought;
 use cluster::os::environment::Variables;
 use console::secrets;
@@ -69,6 +70,10 @@ pub struct RunOptions {
     pub coverage: Option<PathBuf>,
     /// The state on which a replay starts a copy, in place of a test.
     pub failed_state: Option<FailedState>,
+    /// The shell that opens at the first failure.
+    pub shell: Option<Shell>,
+    /// Size limit of the capture of packets, in megabytes. `None` for no capture.
+    pub pcap_mb: Option<u64>,
     /// The choices that only `ordeal crash` has.
     pub program: ProgramOptions,
 }

@@ -15,7 +15,7 @@ use crate::run::phases::shutdown::Crashes;
 use cluster::Cluster;
 use records::plan::Plan;
 use verdict::checks;
-use verdict::failures::{Class, Identity};
+use verdict::failures::{Class, Failure, Identity};
 
 /// What a run that follows up on a finding looks for.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -60,16 +60,28 @@ impl Sought {
         cluster: &Cluster,
         mut recorded: PhaseRecords,
     ) -> bool {
-        recorded.logs.crashes = Crashes::so_far(cluster);
         recorded.main.is_decided = true;
-        let ending = recorded.flatten();
-
-        let directory = cluster.addresses().folder().to_owned();
-        let plan = plan.clone();
-        let judge = move || checks::failures_so_far(&directory, plan, ending);
-
-        // A file that ends in the middle of a line may be readable the next time.
-        let failures = tokio::task::spawn_blocking(judge).await;
-        matches!(failures, Ok(Ok(failures)) if failures.iter().any(|failure| self.identity.matches(failure)))
+        let failures = failures_so_far(plan, cluster, recorded).await;
+        failures
+            .iter()
+            .any(|failure| self.identity.matches(failure))
     }
+}
+
+/// Returns the failures that the run's verdict would have, if the run ended like this now.
+pub(super) async fn failures_so_far(
+    plan: &Plan,
+    cluster: &Cluster,
+    mut recorded: PhaseRecords,
+) -> Vec<Failure> {
+    recorded.logs.crashes = Crashes::so_far(cluster);
+    let ending = recorded.flatten();
+
+    let directory = cluster.addresses().folder().to_owned();
+    let plan = plan.clone();
+    let judge = move || checks::failures_so_far(&directory, plan, ending).ok();
+
+    // A file that ends in the middle of a line may be readable the next time.
+    let failures = tokio::task::spawn_blocking(judge).await;
+    failures.ok().flatten().unwrap_or_default()
 }

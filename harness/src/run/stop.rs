@@ -14,6 +14,7 @@ use workloads::Generator;
 
 use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
+use crate::run::shell::Shell;
 use crate::run::sought::Sought;
 use crate::signals::Interrupts;
 use cluster::os::beat::tick;
@@ -31,15 +32,18 @@ pub struct Stop {
     pub known: Arc<Known>,
     /// The symptom at which an experiment ends.
     pub sought: Option<Sought>,
+    /// The shell that opens at a failure, before the nodes end.
+    pub shell: Option<Shell>,
     interrupted: Arc<AtomicBool>,
 }
 
 impl Stop {
     /// Creates the signal of a run with these known failures, which may look for a symptom.
-    pub fn new(known: Known, sought: Option<Sought>) -> Stop {
+    pub fn new(known: Known, sought: Option<Sought>, shell: Option<Shell>) -> Stop {
         Stop {
             known: Arc::new(known),
             sought: sought.filter(|sought| sought.ends_run),
+            shell,
             ..Stop::default()
         }
     }

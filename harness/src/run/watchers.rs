@@ -23,9 +23,9 @@ use stdx::clock::nanos;
 /// Tasks that watch a run. They end when this is dropped.
 pub struct Watchers {
     of_nodes: Vec<JoinHandle<()>>,
-    of_messages: JoinHandle<()>,
+    of_long_logs: JoinHandle<()>,
     messages: Arc<Lines>,
-    _of_harness: scheduling_gaps::Watch,
+    of_harness: Option<scheduling_gaps::Watch>,
 }
 
 impl Watchers {
@@ -42,11 +42,22 @@ impl Watchers {
         Ok(Watchers {
             of_nodes: (watch_cluster(cluster, status_interval).into_iter())
                 .chain([tokio::spawn(actions::tend(cluster.clone()))])
+                .chain([tokio::spawn(write_messages(
+                    cluster.clone(),
+                    messages.clone(),
+                ))])
                 .collect(),
-            of_messages: tokio::spawn(write_messages(cluster.clone(), messages.clone())),
+            of_long_logs: tokio::spawn(monitor::trim_logs(cluster.clone())),
             messages,
-            _of_harness: watch_stalls(cluster)?,
+            of_harness: Some(watch_stalls(cluster)?),
         })
+    }
+
+    /// Records the last log lines and messages, and then leaves the nodes alone. Their logs still keep to their size limit.
+    pub async fn stop_recording(&mut self) {
+        tokio::time::sleep(3 * monitor::READ_EVERY).await;
+        self.of_nodes.iter().for_each(JoinHandle::abort);
+        self.of_harness = None;
     }
 
     /// Waits until the nodes' last log lines are read, because they are evidence
@@ -54,8 +65,8 @@ impl Watchers {
     ///
     /// # Errors
     /// A message could not be recorded: exit code 73.
-    pub async fn finish(self) -> Result<(), Error> {
-        tokio::time::sleep(3 * monitor::READ_EVERY).await;
+    pub async fn finish(mut self) -> Result<(), Error> {
+        self.stop_recording().await;
         self.messages.check()
     }
 }
@@ -63,7 +74,7 @@ impl Watchers {
 impl Drop for Watchers {
     fn drop(&mut self) {
         self.of_nodes.iter().for_each(JoinHandle::abort);
-        self.of_messages.abort();
+        self.of_long_logs.abort();
     }
 }
 
@@ -95,7 +106,6 @@ fn watch_cluster(
         )));
         watchers.push(tokio::spawn(monitor::read(cluster.clone(), node)));
     }
-    watchers.push(tokio::spawn(monitor::trim_logs(cluster.clone())));
     watchers.push(tokio::spawn(watch_own_disks(cluster.clone())));
     watchers
 }

@@ -60,6 +60,7 @@ struct Handed {
     sought: Option<Sought>,
     coverage: Option<OsString>,
     failed_state: Option<FailedState>,
+    pcap_mb: Option<u64>,
     jobs: Option<u16>,
     tests_every_kind: bool,
     /// Path of the standard input of `ordeal crash`.
@@ -98,6 +99,7 @@ pub fn start(
         sought: options.sought.clone(),
         coverage: options.coverage.as_ref().map(Into::into),
         failed_state: options.failed_state.clone(),
+        pcap_mb: options.pcap_mb,
         jobs: options.program.jobs,
         tests_every_kind: options.program.tests_every_kind,
         input: options.program.input.path(),
@@ -164,6 +166,8 @@ pub fn execute() -> Result<RunVerdict, Error> {
         sought: handed.sought,
         coverage: handed.coverage.map(Into::into),
         failed_state: handed.failed_state,
+        shell: None,
+        pcap_mb: handed.pcap_mb,
         program: ProgramOptions {
             jobs: handed.jobs,
             tests_every_kind: handed.tests_every_kind,

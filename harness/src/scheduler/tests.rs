@@ -80,6 +80,8 @@ impl Series for Equal {
             sought: None,
             coverage: None,
             failed_state: None,
+            shell: None,
+            pcap_mb: None,
             program: Default::default(),
         };
         Some(options)

@@ -2,6 +2,7 @@
 
 pub mod behaviour;
 pub mod cores;
+pub mod hold;
 pub mod monitor;
 pub mod orders;
 pub mod recovery;

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::path::Path;
 
+use sandbox::links::packets::Captured;
 use sandbox::links::{Counters, LinkBackend, LinkId, Links, MessageWatch, Route, Rule};
 
 use crate::LinkControl;
@@ -49,6 +51,19 @@ impl LinkControl<'_> {
     /// Records the messages between nodes from now on, also where the links are packets.
     pub fn record_messages(self) {
         self.0.links.record_messages();
+    }
+
+    /// Begins to write the packets between the nodes to a file, with the times of the run.
+    ///
+    /// # Errors
+    /// A thread cannot start.
+    pub fn capture(self, path: &Path, most_bytes: u64) -> io::Result<()> {
+        self.0.links.capture(path, self.0.began, most_bytes)
+    }
+
+    /// Ends the capture. `None` if none is in progress.
+    pub fn finish_capture(self) -> Option<io::Result<Captured>> {
+        self.0.links.finish_capture()
     }
 
     /// Returns the sum of all traffic on these links since the run began.

@@ -119,6 +119,16 @@ impl ProcessControl<'_> {
         self.end();
     }
 
+    /// Lets no later end of a node count as a crash, and no later time as an effect of a fault.
+    pub(crate) fn leave_to_user(self, node: NodeId) {
+        let tally = self.tally(node);
+        let mut member = self.0.member(node);
+        member.tally = tally;
+        member.down_since = None;
+        member.stopped_since = None;
+        member.down_on_purpose = true;
+    }
+
     /// Returns true if the node's process is alive. It may be paused.
     pub fn is_running(self, node: NodeId) -> bool {
         self.0.member(node).is_running()
@@ -126,7 +136,7 @@ impl ProcessControl<'_> {
 
     /// Returns true if a fault has paused the node.
     pub fn is_paused(self, node: NodeId) -> bool {
-        self.0.member(node).stopped_since.is_some()
+        !self.0.member(node).paused.is_empty()
     }
 
     /// Records a failure if the node has ended without being killed by the harness.
@@ -449,10 +459,17 @@ impl ProcessControl<'_> {
         member.trees().all(ProcessTree::may_have_backed_off)
     }
 
+    /// Returns the processes of all programs of a node.
+    pub fn pids(self, node: NodeId) -> Vec<u32> {
+        Vec::from_iter(self.0.member(node).trees().flat_map(ProcessTree::pids))
+    }
+
     /// Returns the threads of all programs of a node.
     pub fn threads(self, node: NodeId) -> Vec<Thread> {
-        let pids = Vec::from_iter(self.0.member(node).trees().flat_map(ProcessTree::pids));
-        pids.into_iter().flat_map(Thread::all_of).collect()
+        self.pids(node)
+            .into_iter()
+            .flat_map(Thread::all_of)
+            .collect()
     }
 
     /// Sets flags that are added to the node's command at every start from now on.

@@ -232,21 +232,26 @@ async fn play<S: Injector>(
         Ok(injector) => injector,
         Err(error) => return record.error = Some(error),
     };
-    let before = injector
-        .inject(cluster, fault)
+    let hold = cluster.hold();
+    let before = hold
+        .suspends(injector.inject(cluster, fault))
         .await
         .unwrap_or_else(|error| {
             record.error = Some(error);
             S::Before::default()
         });
     record.injected_ns = Some([record.planned_ns[0], cluster.now_ns()]);
-    let broke = tokio::select! {
-        // A fault without any time still takes its first step.
-        biased;
-        acted = injector.act(cluster, fault) => acted.err(),
-        () = &mut over => None,
+    let act = async {
+        tokio::select! {
+            // A fault without any time still takes its first step.
+            biased;
+            // The time limits of its next step have passed during the hold.
+            () = hold.released() => None,
+            acted = injector.act(cluster, fault) => acted.err(),
+            () = &mut over => None,
+        }
     };
-    if let Some(error) = broke {
+    if let Some(error) = hold.suspends(act).await {
         record.error = Some(error);
         over.await;
     }
@@ -256,7 +261,7 @@ async fn play<S: Injector>(
     }
     let heal = cluster.now_ns();
     let in_full = |effect: String| effect + &lock(&fault.notes) + &cluster.disks().losses(fault.id);
-    match injector.heal(cluster, fault, before).await {
+    match hold.suspends(injector.heal(cluster, fault, before)).await {
         Ok(effect) => match cluster.disks().was_in_vain(fault.id) {
             Some(reason) => {
                 fault.provoked();

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use crate::links::LinkId;
 use crate::links::counters::Counters;
 use crate::links::forwarder::{Broken, Forwarder};
-use crate::links::packets::Shortcut;
+use crate::links::packets::{Shortcut, Tap};
 use crate::links::rule::Rule;
 use crate::links::socket::{Listener, Stream};
 use crate::links::stats::LinkStats;
@@ -38,6 +38,8 @@ pub(super) struct Link {
     pub(super) ledger: LinkStats,
     /// The kernel's way for packets while the link is healthy, if there is one.
     pub(super) shortcut: OnceLock<Shortcut>,
+    /// The capture that gets its packets, if there is one.
+    pub(super) tap: OnceLock<Tap>,
     watcher: Mutex<Option<Arc<Watcher>>>,
     /// True if the switch records the packets of this link.
     is_recorded: AtomicBool,
@@ -51,6 +53,7 @@ impl Link {
             wanted: Mutex::default(),
             ledger: LinkStats::new(),
             shortcut: OnceLock::new(),
+            tap: OnceLock::new(),
             watcher: Mutex::default(),
             is_recorded: AtomicBool::new(false),
         }

@@ -29,12 +29,15 @@ use std::collections::btree_map::Entry;
 use std::io;
 use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
-use std::sync::Arc;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+use std::time::Instant;
 
 use crate::links::link::Link;
-use crate::links::packets::Switch;
+use crate::links::packets::{Capture, Captured, Switch};
 use crate::links::socket::Listener;
 use crate::links::thread::ProxyThread;
+use crate::util::sync::lock;
 
 pub use crate::links::counters::{Counters, Snapshot, Traffic};
 pub use crate::links::frame::Frame;
@@ -61,6 +64,7 @@ pub struct Links {
     lines: BTreeMap<LinkId, (SocketAddr, Arc<Link>)>,
     _threads: Vec<ProxyThread>,
     switch: Option<Switch>,
+    capture: Mutex<Option<Capture>>,
 }
 
 impl Links {
@@ -108,6 +112,7 @@ impl Links {
             lines,
             _threads: threads,
             switch: None,
+            capture: Mutex::default(),
         })
     }
 
@@ -117,6 +122,7 @@ impl Links {
             lines: BTreeMap::new(),
             _threads: Vec::new(),
             switch: None,
+            capture: Mutex::default(),
         }
     }
 
@@ -141,7 +147,29 @@ impl Links {
                 .collect(),
             _threads: Vec::new(),
             switch: Some(switch),
+            capture: Mutex::default(),
         })
+    }
+
+    /// Begins to write the packets between the nodes to files of at most `most_bytes` in all. Their times count from `began`.
+    ///
+    /// # Errors
+    /// A thread cannot start.
+    pub fn capture(&self, path: &Path, began: Instant, most_bytes: u64) -> io::Result<()> {
+        let capture = Capture::start(path, began, most_bytes)?;
+        for (id, (_, line)) in &self.lines {
+            if id.from != 0 && id.to != 0 {
+                line.tap.get_or_init(|| capture.tap.clone());
+                line.record_packets();
+            }
+        }
+        *lock(&self.capture) = Some(capture);
+        Ok(())
+    }
+
+    /// Ends the capture. `None` if none is in progress.
+    pub fn finish_capture(&self) -> Option<io::Result<Captured>> {
+        lock(&self.capture).take().map(Capture::finish)
     }
 
     /// Tries to create links of packets. Returns the reason if that fails, and `None` if it works.

@@ -5,6 +5,7 @@ mod backoff;
 pub(crate) mod descendants;
 mod exit;
 pub(crate) mod gate;
+pub mod interactive;
 mod keeper;
 mod launcher;
 mod limits;

@@ -35,6 +35,8 @@ const WITH_REPLAY: &[&str] = &[
     "verbose",
     "json-lines",
     "live",
+    "shell-on-failure",
+    "pcap",
     "keep",
     "interrupted-is",
     "slo",

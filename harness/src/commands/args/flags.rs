@@ -212,6 +212,14 @@ pub struct RunArgs {
     /// Show the run's progress on a web page, which only this machine can open.
     #[arg(long, value_name = "ADDRESS", num_args = 0..=1, default_missing_value = "127.0.0.1:0", require_equals = true, value_parser = address, help_heading = RUNS)]
     pub live: Option<SocketAddr>,
+    /// At the first failure, keep the cluster running with its faults in force, and open a shell that knows the nodes'
+    /// addresses, processes and directories. Given a command, run that command instead, which needs no terminal.
+    #[arg(long, value_name = "COMMAND", require_equals = true, hide_short_help = true, help_heading = RUNS)]
+    pub shell_on_failure: Option<Option<OsString>>,
+    /// Write the packets between the nodes to nodes/traffic.pcapng, for tshark or Wireshark. Beyond this size in
+    /// megabytes, the oldest packets are discarded [default: 100]. Needs packet links.
+    #[arg(long, value_name = "MB", num_args = 0..=1, default_missing_value = "100", require_equals = true, value_parser = whole::<u64>(1, 1_000_000), hide_short_help = true, help_heading = RUNS)]
+    pub pcap: Option<u64>,
     /// Enable these deliberate bugs in the system node, separated by commas (`ordeal list bugs`).
     #[arg(long, value_name = "NAMES", help_heading = BUILT_IN)]
     pub bug: Option<String>,

@@ -8,6 +8,7 @@ mod flags;
 
 mod effect;
 pub mod environment;
+mod inside;
 mod limits;
 mod load;
 pub mod paths;
@@ -38,6 +39,7 @@ use crate::run::FailedState;
 use crate::run::options::{OutputOptions, RunOptions};
 use crate::run::progress::Style;
 use crate::run::repeat_command::RepeatCommand;
+use crate::run::shell::Shell as FailureShell;
 use cluster::os::build;
 use cluster::os::debug_log;
 use cluster::os::environment::Variables;
@@ -297,6 +299,10 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
     };
 
     plan.contract.interrupted_is_unknown = args.interrupted_is == InterruptedIs::Unknown;
+    if args.shell_on_failure.is_some() {
+        plan.stimulus.stop_on_violation = true;
+        plan.stimulus.stop_on_evidence = true;
+    }
     plan.target.binary = args
         .binary
         .as_deref()
@@ -348,10 +354,15 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         assumes_change: args.assume_changed,
         coverage: None,
         failed_state,
+        shell: args
+            .shell_on_failure
+            .map(|command| command.map_or(FailureShell::Interactive, FailureShell::Command)),
+        pcap_mb: args.pcap,
         program,
     };
 
     options.hide_secrets();
+    inside::check(&options, given, in_all_modes)?;
     Ok(options)
 }
 

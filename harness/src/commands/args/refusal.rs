@@ -92,6 +92,8 @@ fn way_in_campaign(flag: &str) -> Option<&'static str> {
         "--workload" => Some(
             "write workloads = [\"NAME\"] in a campaign file, with faults = [\"swarm\"] to test as a preset does",
         ),
+        "--pcap" => Some("write pcap = 100, a size in megabytes, under [run] in a campaign file"),
+        "--shell-on-failure" => Some("use it with the --replay of a failed run"),
         "--nemesis" => Some("write faults = [\"NAME\"] in a campaign file"),
         _ => None,
     }

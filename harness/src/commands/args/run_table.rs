@@ -16,6 +16,7 @@ pub const OF_COMMAND: &[(&str, &str)] = &[
     ("known", "use --known"),
     ("unknown-is", "use --unknown-is"),
     ("live", "drop it"),
+    ("shell-on-failure", "give it to a single run"),
     ("quiet", "drop it"),
     ("json-lines", "drop it"),
     ("help", "drop it"),

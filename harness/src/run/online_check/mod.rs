@@ -24,6 +24,8 @@ use verdict::checks::{catalogue, whitebox};
 
 /// Shortest pause between two checks.
 const EVERY: Duration = Duration::from_millis(250);
+/// The same if a shell waits for the violation, and should still find the fault in force.
+const BEFORE_SHELL: Duration = Duration::from_millis(20);
 /// Pause after a check, as a multiple of the time that the check took. The database needs the CPU time more.
 const REST: u32 = 99;
 
@@ -75,6 +77,7 @@ pub(super) fn listen(
     } else {
         Arc::default()
     };
+    let opens_shell = stop.shell.is_some();
     let stop: Weak<watch::Sender<bool>> = Arc::downgrade(&stop.sender);
     let found = Arc::new(OnlineFindings::default());
     let (folder, plan, findings) = (folder.to_owned(), plan.clone(), found.clone());
@@ -102,7 +105,11 @@ pub(super) fn listen(
             // A run that stops at its first violation is in a hurry, unless it is an episode, which ends soon anyway.
             let is_urgent = stops && (!plan.is_aimed() || evidence.is_some());
             let rest = if is_urgent { 0 } else { REST };
-            std::thread::sleep(EVERY.max(began.elapsed() * rest));
+            std::thread::sleep(if opens_shell {
+                began.elapsed().clamp(BEFORE_SHELL, EVERY)
+            } else {
+                EVERY.max(began.elapsed() * rest)
+            });
         }
     });
     found

@@ -31,7 +31,7 @@ use stdx::clock::nanos;
 const LONGEST_TAIL: Duration = Duration::from_secs(10);
 
 /// Time that faults and clients get to end after a violation, when all nodes are dead.
-const LAST_WORDS: Duration = Duration::from_millis(200);
+pub(super) const LAST_WORDS: Duration = Duration::from_millis(200);
 
 /// Record of the main phase: when it ended, and what the cluster owes from then on.
 #[derive(Clone, Copy)]
@@ -56,11 +56,11 @@ impl MainPhase {
 
         // The recovery has begun already if a sequence has waited for it in vain.
         let unrecovered = cluster.serving().unrecovered();
-        let ended = unrecovered.map_or_else(Instant::now, |(_, since)| *since);
+        let since_ns = unrecovered.map(|(_, since)| nanos(*since - cluster.began()));
 
         MainPhase {
             began_monotonic_ns: host_info::monotonic_ns().saturating_sub(age_ns),
-            ended_ns: nanos(ended.saturating_duration_since(cluster.began())),
+            ended_ns: since_ns.unwrap_or_else(|| cluster.now_ns()),
             is_decided: false,
             is_interrupted: testbed.stop.by_user(),
             recovers_within: cluster.profile().recovers_within,
@@ -85,7 +85,7 @@ pub(super) struct Faults<'a> {
 }
 
 impl Faults<'_> {
-    /// Executes the phase. Afterwards all faults are healed, or the verdict is decided and all nodes are dead.
+    /// Executes the phase. Afterwards all faults are healed, or the verdict is decided and all nodes are dead or held.
     ///
     /// # Errors
     /// The file of the faults cannot be created: exit code 73.
@@ -100,6 +100,9 @@ impl Faults<'_> {
         } = testbed;
 
         let online = check_online(testbed);
+        if online.is_some() && stop.shell.is_some() {
+            cluster.hold().expect();
+        }
         let totals = self.clients.totals();
         tokio::spawn(when_unwritable(stop.sender.clone(), totals.clone()));
 
@@ -128,7 +131,9 @@ impl Faults<'_> {
         };
         ticker.abort();
 
-        if is_decided {
+        if cluster.hold().has_begun() {
+            self.calls.reach(Stage::Over);
+        } else if is_decided {
             self.calls.reach(Stage::Over);
             cluster.processes().end_for_good();
             let _ = tokio::time::timeout(LAST_WORDS, work).await;

@@ -26,11 +26,11 @@ use crate::run::calls::Calls;
 use crate::run::calls::checks::Checks;
 use crate::run::copies::backups;
 use crate::run::known_deadline::KnownDeadline;
-use crate::run::not_tested;
 use crate::run::old_data::OldKeys;
 use crate::run::progress::Progress;
 use crate::run::stop::{Stop, nothing_judged};
 use crate::run::watchers::Watchers;
+use crate::run::{not_tested, shell, sought};
 use clients::Clients;
 use cluster::Cluster;
 use cluster::deployment::Reports;
@@ -110,7 +110,7 @@ impl Phases<'_> {
         self.check_before_start()?;
 
         records::begin(directory, plan)?;
-        let watchers = Watchers::start(cluster, directory, plan.status_interval())?;
+        let mut watchers = Watchers::start(cluster, directory, plan.status_interval())?;
         // Dropping this set aborts its task, so that no node is restarted after the run.
         let mut supervisor = JoinSet::new();
         let unrecorded = startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;
@@ -157,15 +157,73 @@ impl Phases<'_> {
             recorded.not_tested.push(NotTested::CrashStates { reason });
         }
 
-        let recorder = clients.finish().await?;
+        let error = clients.finish().await?.finish().err();
         supervisor.shutdown().await;
+        if let Some(state) = self.state_for_shell(&recorded).await {
+            watchers.stop_recording().await;
+            shell::open(testbed, &state);
+        }
         recorded.logs = shutdown::run(cluster, recorded.failed_recovery()).await;
+        if cluster.hold().has_begun() {
+            cluster.hold().release();
+            tokio::time::sleep(faults::LAST_WORDS).await;
+        }
 
         watchers.finish().await?;
-        let error = recorder.finish().err();
         nemesis.check()?;
         recorded.is_interrupted = stop.by_user();
         Ok((recorded, error))
+    }
+
+    /// Says which state of the cluster a shell would show. `None` if no shell is due.
+    async fn state_for_shell(&self, recorded: &PhaseRecords) -> Option<String> {
+        let Testbed {
+            cluster,
+            progress,
+            stop,
+            ..
+        } = self.testbed;
+        stop.shell.as_ref().filter(|_| !stop.by_user())?;
+
+        if cluster.hold().has_begun() {
+            let at_s = cluster.now_ns() as f64 / 1e9;
+            return Some(format!(
+                "The cluster is held as it was at {at_s:.3} s, when Ordeal noticed the failure. The clients have stopped."
+            ));
+        }
+        let Some(title) = self.new_failure(recorded).await else {
+            progress
+                .line("no shell opens: the checks have found no new failure while the nodes ran");
+            return None;
+        };
+        Some(if recorded.failed_recovery().is_some() {
+            format!(
+                "The run has failed: {title}. The cluster is held after the heal, from which it has not recovered."
+            )
+        } else {
+            format!(
+                "Only the final check has found a failure: {title}. The cluster is held at the end of the run, \
+                 after the heal and the final reads, and not at the time of that failure."
+            )
+        })
+    }
+
+    /// Returns the title of the first failure so far that no known entry excuses.
+    async fn new_failure(&self, recorded: &PhaseRecords) -> Option<String> {
+        let Testbed {
+            plan,
+            cluster,
+            stop,
+            ..
+        } = self.testbed;
+        let mut recorded = recorded.clone();
+        recorded.logs.forbidden_lines = cluster.diagnosis().forbidden_lines();
+
+        let failures = sought::failures_so_far(plan, cluster, recorded).await;
+        let new = failures
+            .iter()
+            .find(|failure| stop.known.entry(failure).is_none());
+        Some(new?.symptom.title())
     }
 
     fn check_before_start(&self) -> Result<(), Error> {
@@ -199,7 +257,10 @@ impl Phases<'_> {
         } = injected;
         let mut recorded = PhaseRecords::after(main);
         if main.is_decided {
-            operator.finish().await;
+            // In a held cluster, the operator must not complete a repair.
+            if !cluster.hold().has_begun() {
+                operator.finish().await;
+            }
             return recorded;
         }
 
@@ -221,7 +282,7 @@ impl Phases<'_> {
         }
 
         recorded.recovery = Some(recovery.clone());
-        if self.has_sought_symptom(&recorded).await {
+        if self.has_sought_symptom(&recorded).await || self.is_stuck_for_shell(&recorded).await {
             recorded.main.is_decided = true;
         } else {
             recorded.reads = reads::run(testbed, clients, &recovery, self.old_keys.as_ref()).await;
@@ -249,6 +310,13 @@ impl Phases<'_> {
             calls: Some(calls),
             known_deadline: self.known_deadline.as_ref(),
         }
+    }
+
+    /// Returns true if a shell will show a failed recovery. Final reads could free the stuck node.
+    async fn is_stuck_for_shell(&self, recorded: &PhaseRecords) -> bool {
+        self.testbed.stop.shell.is_some()
+            && recorded.failed_recovery().is_some()
+            && self.new_failure(recorded).await.is_some()
     }
 
     /// Returns true if an experiment has its answer after the recovery. Final reads would mostly wait for dead nodes.

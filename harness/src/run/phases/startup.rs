@@ -52,7 +52,7 @@ pub(super) async fn run(
         },
     };
     if let Err(error) = started {
-        return Err(failed_start::record(plan, cluster, error, stop.by_user(), progress).await);
+        return Err(failed_start::record(testbed, error).await);
     }
 
     for node in cluster.nodes() {

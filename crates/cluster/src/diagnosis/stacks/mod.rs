@@ -44,6 +44,7 @@ use crate::nodes::programs::End;
 use crate::{Cluster, Diagnosis, ProcessControl, SUPERVISOR};
 use records::node::NodeId;
 use records::run::cause::Status;
+use records::run::logs::Log;
 use records::run::stacks::{Dump, Group, Occasion};
 use stdx::sync::lock;
 
@@ -78,7 +79,7 @@ pub(crate) struct Tracing {
     pub(crate) catalog: Arc<Catalog>,
     /// Number of dumps so far.
     saved: Mutex<usize>,
-    /// Parts of logs that nodes have printed because they were asked for their stacks.
+    /// Parts of logs that nodes have printed because they were asked for their stacks, or after the cluster was held.
     printed: Mutex<Vec<(PathBuf, Range<u64>)>>,
 }
 
@@ -345,6 +346,16 @@ impl Diagnosis<'_> {
         }
     }
 
+    /// Stops tracing the nodes, so that a debugger can attach. What they print from now on may be the user's doing.
+    pub(crate) fn leave_to_user(self) {
+        for host in lock(&self.0.tracing.hosts).values_mut() {
+            host.watch = None;
+        }
+
+        let logs = Log::all(self.0.addresses.folder()).into_iter();
+        lock(&self.0.tracing.printed).extend(logs.map(|log| (log.path, log.bytes..u64::MAX)));
+    }
+
     /// Returns the parts of a log that its program has printed by itself.
     pub(crate) fn own_parts(self, log: &Path) -> Vec<Range<u64>> {
         let mut parts = Vec::new();
@@ -354,10 +365,11 @@ impl Diagnosis<'_> {
             .filter(|(path, _)| path == log)
         {
             parts.push(begin..printed.start);
-            begin = printed.end;
+            begin = begin.max(printed.end);
         }
 
         parts.push(begin..length(log));
+        parts.retain(|part| part.start <= part.end);
         parts
     }
 }

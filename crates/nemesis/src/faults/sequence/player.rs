@@ -170,6 +170,7 @@ impl<'a> Player<'a> {
         if self.has_failed_to_recover() {
             return Ok(());
         }
+        self.stage.cluster.hold().wait_for_check().await;
         self.end().await
     }
 
@@ -243,6 +244,13 @@ impl<'a> Player<'a> {
         }
 
         let is_hurried = is_trigger || is_held;
+        let repairs = matches!(
+            step,
+            Step::Heal | Step::Block(..) | Step::Process(Control::Start | Control::Resume, _)
+        );
+        if repairs && !is_hurried && before.is_some() {
+            self.stage.cluster.hold().wait_for_check().await;
+        }
         match step {
             Step::Block(means, links) => self.block(*means, links),
             Step::Heal => self.heal_links(),

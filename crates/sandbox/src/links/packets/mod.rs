@@ -14,6 +14,7 @@
 //!
 //! Links avoid nftables (not in every kernel), TUN (often needs root) and policy routing (has no per-link counters).
 
+mod capture;
 mod divert;
 mod netlink;
 mod packet;
@@ -48,6 +49,8 @@ use crate::links::stats::Fate;
 use crate::links::{LinkId, impairment};
 
 pub use crate::isolation::namespaces::within;
+pub use crate::links::packets::capture::Captured;
+pub(super) use crate::links::packets::capture::{Capture, Tap};
 pub use crate::links::packets::divert::{divert, exempt};
 pub(super) use crate::links::packets::shortcut::Shortcut;
 
@@ -374,7 +377,14 @@ impl Carrier {
         if rule != Rule::Reset {
             self.reset.remove(&link);
         }
+        let tapped = line.tap.get().map(|tap| (tap, parcel.frame.clone()));
+        let capture = |fate| {
+            if let Some((tap, frame)) = &tapped {
+                tap.add(link, &frame[OFFLOAD..], fate);
+            }
+        };
         let drop = || {
+            capture("dropped");
             line.ledger.count(|counters| {
                 counters.dropped.frames += 1;
                 counters.dropped.bytes += bytes;
@@ -386,6 +396,7 @@ impl Carrier {
             Rule::Drop | Rule::HalfOpen => drop(),
             Rule::Hold(gap) => {
                 if self.queue.hold(parcel, gap) {
+                    capture("held");
                     line.ledger.count(|counters| counters.held += bytes);
                 } else {
                     drop();
@@ -445,6 +456,9 @@ impl Carrier {
         veth::send(&self.wires[parcel.wire], &parcel.frame);
         let line = parcel.link.and_then(|link| self.lines.get(&link));
         if let Some(line) = line {
+            if let Some(tap) = line.tap.get() {
+                tap.add(line.id, &parcel.frame[OFFLOAD..], "delivered");
+            }
             let late = parcel.came.elapsed();
             line.ledger.count(|counters| {
                 counters.passed.frames += 1;
