@@ -19,6 +19,9 @@ use crate::timeline::Timeline;
 /// Number of the last calls that a list has.
 const LAST_CALLS: usize = 12;
 
+/// Number of the last calls that it has of each further disk.
+const LAST_CALLS_OF_OTHERS: usize = 3;
+
 /// Most earlier lines that the list has because the crash has lost their calls.
 const EARLIER_LOSSES: usize = 4;
 
@@ -91,8 +94,39 @@ impl Description<'_> {
         Some(&watched.durable_on)
     }
 
-    /// Returns the last calls on that disk and the replies between them, after some earlier calls that the crash has lost.
-    pub fn last_calls(&self) -> Vec<CrashCall> {
+    /// Returns the last calls on that disk, merged with a few of each further disk that has a part in the failure.
+    pub fn last_calls(&self, is_involved: impl Fn(usize) -> bool) -> Vec<CrashCall> {
+        let mut all = self.last_calls_on_first_disk();
+        let first = self.disk();
+
+        for disk in
+            (0..self.crashed.damage.len()).filter(|disk| *disk != first && is_involved(*disk))
+        {
+            for call in self.last_calls_on_other(disk) {
+                let is_listed =
+                    |line: &CrashCall| line.node == call.node && line.before_us == call.before_us;
+                if !all.iter().any(is_listed) {
+                    let earlier = all.iter().rposition(|line| line.before_us > call.before_us);
+                    all.insert(earlier.map_or(0, |position| position + 1), call);
+                }
+            }
+        }
+        all
+    }
+
+    /// Returns a disk's last calls, after its newest change of a name. That change shows how far a compaction had come.
+    fn last_calls_on_other(&self, disk: usize) -> Vec<CrashCall> {
+        let positions = (self.timeline.positions().start..self.crashed.state.event).rev();
+        let own = positions.filter(|position| self.disk_at(*position) == Some(disk));
+
+        let mut earlier = self.calls_at(&own.take(MOST_LOOKED_AT).collect());
+        let last = earlier.split_off(earlier.len().saturating_sub(LAST_CALLS_OF_OTHERS));
+        let name = earlier.into_iter().rfind(|call| call.call.changes_name());
+        name.into_iter().chain(last).collect()
+    }
+
+    /// Returns the last calls on [`Self::disk`] and the replies between them, after some earlier calls that the crash has lost.
+    fn last_calls_on_first_disk(&self) -> Vec<CrashCall> {
         let state = &self.crashed.state;
         let disk = self.disk();
         let mut lines: Vec<CrashCall> = Vec::new();

@@ -34,12 +34,14 @@ fn run(flags: RunArgs, given: &Given, in_all_modes: bool) -> Result<RunVerdict, 
         .replay
         .as_ref()
         .filter(|_| !in_all_modes && !given.has("repeat"))
-        && let Some(finding) = morning::directory::read(replayed)?
     {
-        if options.failed_state.is_some() {
-            return verify::on_saved_state(&finding, &options, &ci);
+        let finding = morning::directory::read(replayed)?;
+        if let Some(state) = &options.failed_state {
+            return verify::on_saved_state(state, finding.as_ref(), &options, &ci);
         }
-        return verify::run(finding, &options, &ci);
+        if let Some(finding) = finding {
+            return verify::run(finding, replayed, &options, &ci);
+        }
     }
 
     match &options.swarm {

@@ -1,20 +1,22 @@
-//! `--replay FINDING`: answers whether a build still has a finding.
+//! `--replay FINDING`: answers whether a build still has a finding, or the failure of a crash state.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use serde_json::json;
 
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::one_finding::OneFinding;
-use crate::run;
 use crate::run::options::RunOptions;
 use crate::run::progress::{Progress, Style};
+use crate::run::{self, FailedState, state_files};
 use crate::scheduler::{Limits, Scheduler};
 use crate::series;
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::{self, print_line};
 use records::cannot_write;
+use records::run::load;
+use verdict::failures::{Failure, Identity};
 use verdict::findings::{
     Answer, Finding, Memory, Night, SavedStateAnswer, State, Summary, Tolerance,
 };
@@ -23,12 +25,24 @@ use verdict::findings::{
 ///
 /// # Errors
 /// Its plan does not fit the system (exit code 69), or runs cannot begin.
-pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVerdict, Error> {
+pub fn run(
+    finding: Finding,
+    directory: &Path,
+    options: &RunOptions,
+    ci: &Ci<'_>,
+) -> Result<RunVerdict, Error> {
     run::check_installed(options)?;
 
     if let Some(reason) = finding.ruled_out_by(&options.plan.contract) {
         let text = format!("no replay can show {}, because {reason}", finding.id);
         return Err(Error::new(exit::UNAVAILABLE, text));
+    }
+
+    // Whole tests rarely meet the same crash point again. Without a rate, no number of them could show a fix.
+    if finding.passes_needed().is_none()
+        && is_gone_on_saved_state(&finding, directory, options, ci)?
+    {
+        return Ok(RunVerdict::Valid);
     }
 
     let repeated = finding.examination.repeated();
@@ -82,43 +96,107 @@ pub fn run(finding: Finding, options: &RunOptions, ci: &Ci<'_>) -> Result<RunVer
     Ok(verdict)
 }
 
-/// Starts a copy on the crash state of a finding. Its program has not changed, so a copy that works shows no fix.
+/// Starts a copy on a saved crash state, and says whether the failure of that state is gone.
 ///
 /// # Errors
 /// The run cannot begin, or its results cannot be written.
 pub fn on_saved_state(
-    finding: &Finding,
+    state: &FailedState,
+    finding: Option<&Finding>,
     options: &RunOptions,
     ci: &Ci<'_>,
 ) -> Result<RunVerdict, Error> {
+    let saved = state.failures()?;
+    let is_same = |failure: &Failure| {
+        finding.map_or_else(
+            || saved.iter().any(|it| Identity::of(it).matches(failure)),
+            |finding| finding.shows(failure),
+        )
+    };
+    let has_changed = options.assumes_change || state.has_changed(&options.plan.target);
+
     let (reported, directory) = run::run(options)?;
     let failures = series::record::read(&directory, &options.plan, reported).failures;
-    let answer = finding.answer_of_saved_state(&failures);
+    let answer = SavedStateAnswer::of(&failures, is_same);
 
-    let title = finding.title();
-    let (verdict, text) = match &answer {
-        SavedStateAnswer::StillThere => (
-            finding.symptom().class.verdict(),
-            format!("STILL THERE: {title}. A copy has failed on its saved crash state."),
+    let is_gone =
+        answer == SavedStateAnswer::NoFailure && reported == RunVerdict::Valid && has_changed;
+
+    let (word, reason) = match &answer {
+        _ if is_gone => (
+            "GONE",
+            "The changed program passes on the saved crash state",
         ),
+        SavedStateAnswer::StillThere if has_changed => (
+            "UNKNOWN",
+            "The changed program fails on the saved crash state too, so its recovery is not fixed. Only the whole test can show a fix of its writes",
+        ),
+        SavedStateAnswer::StillThere => ("STILL THERE", "The saved crash state fails as before"),
         SavedStateAnswer::OtherFailure(other) => (
-            RunVerdict::Unknown,
-            format!(
-                "UNKNOWN: {title}. The copy on its saved crash state has failed in another way: {other}."
-            ),
+            "UNKNOWN",
+            &*format!("The saved crash state now fails in another way: {other}"),
         ),
+        SavedStateAnswer::NoFailure if reported != RunVerdict::Valid => {
+            ("UNKNOWN", "The test of the saved crash state has no result")
+        }
         SavedStateAnswer::NoFailure => (
-            RunVerdict::Unknown,
-            format!(
-                "UNKNOWN: {title}. No copy has failed on its saved crash state this time; --repeat 5 runs the whole test."
-            ),
+            "UNKNOWN",
+            "The saved crash state has passed this time, but Ordeal sees no change of the program. If you have fixed the program, add --assume-changed",
         ),
+    };
+    let title = finding
+        .map(Finding::title)
+        .or_else(|| Some(saved.first()?.symptom.title()));
+    let text = format!(
+        "{word}: the failure \"{}\". {reason}.",
+        title.unwrap_or_default()
+    );
+
+    // Without a finding, the exit code and the last line of JSON are those of any run.
+    let Some(finding) = finding else {
+        let verdict = ci.publish_stored(options, [(&*directory, reported)], false)?;
+        if options.shown.style != Style::JsonLines {
+            print_line!("{text}");
+        }
+        return Ok(verdict);
+    };
+
+    let verdict = match answer {
+        SavedStateAnswer::StillThere if !has_changed => finding.symptom().class.verdict(),
+        _ if is_gone => RunVerdict::Valid,
+        _ => RunVerdict::Unknown,
     };
     ci.publish_stored(options, [(&*directory, verdict)], false)?;
 
     let report = (answer != SavedStateAnswer::NoFailure).then(|| directory.join(records::REPORT));
     announce(finding, options, &text, verdict, report);
     Ok(verdict)
+}
+
+/// Returns true if a changed program passes on the crash state in the `directory` of a finding.
+fn is_gone_on_saved_state(
+    finding: &Finding,
+    directory: &Path,
+    options: &RunOptions,
+    ci: &Ci<'_>,
+) -> Result<bool, Error> {
+    let state = FailedState::find(directory, &options.known)?;
+    let Some(state) =
+        state.filter(|it| options.assumes_change || it.has_changed(&options.plan.target))
+    else {
+        return Ok(false);
+    };
+
+    // The finding's plan may be smaller than that of the run which has left the state.
+    let stimulus = load::plan(&state.records())?.stimulus;
+    let (Ok(mut options), Ok(())) = (
+        series::options_for(&stimulus, options),
+        state_files::check(state.directory()),
+    ) else {
+        return Ok(false);
+    };
+    options.failed_state = Some(state.clone());
+    Ok(on_saved_state(&state, Some(finding), &options, ci)? == RunVerdict::Valid)
 }
 
 fn print(

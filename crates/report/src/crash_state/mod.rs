@@ -132,12 +132,19 @@ pub(crate) fn crashes(state: &CrashState) -> String {
         return state.to_string();
     }
 
+    // The crash point names one node, so a reader could take that node for the only victim.
+    let mut nodes = state.calls().iter().filter_map(|call| call.node.as_ref());
+    let has_several = nodes
+        .next()
+        .is_some_and(|first| nodes.any(|node| node != first));
+    let victims = if has_several { " of all nodes" } else { "" };
+
     let mut words = String::new();
     for (position, crash) in state.crashes().enumerate() {
         let kind = crash.crash;
         let point = crash.point_in_words();
         words += &if position == 0 {
-            format!("{kind} at {}, {point}", moment(crash.at_ns))
+            format!("{kind}{victims} at {}, {point}", moment(crash.at_ns))
         } else {
             format!("; then a restart on those files, and {kind} {point}")
         };

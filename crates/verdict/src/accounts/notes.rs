@@ -70,7 +70,7 @@ fn advice_on_old_files(is_of_one_program: bool) -> String {
         "--assume-changed"
     };
     format!(
-        "A fix cannot repair the saved files. To test a fix, for example in a configuration file, replay the directory of the run with {flag}."
+        "Only a fix of the recovery can pass on these saved files. To test any other fix, replay the directory of the run with {flag}."
     )
 }
 

@@ -31,6 +31,17 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// Returns the identity that a single occurrence gives.
+    pub fn of(failure: &Failure) -> Identity {
+        Identity {
+            symptom: failure.symptom.clone(),
+            in_driver: symptom_in_driver(failure),
+            varying: None,
+            site: failure.sites().next().cloned(),
+            any_failure_of: None,
+        }
+    }
+
     /// Returns true if this is the same failure.
     pub fn matches(&self, failure: &Failure) -> bool {
         if self.any_failure_of.is_some()

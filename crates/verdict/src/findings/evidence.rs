@@ -22,7 +22,7 @@ use records::series::record::{Purpose, Record};
 /// A machine is busy from this mean number of runs on, however idle a failing run was.
 const LEAST_CROWD: f64 = 1.5;
 
-/// What a copy on the saved crash state of a finding says about that finding.
+/// What a copy on a saved crash state says about the failure of that state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SavedStateAnswer {
     /// The copy has failed in the same way.
@@ -33,9 +33,9 @@ pub enum SavedStateAnswer {
     NoFailure,
 }
 
-impl Finding {
-    /// Judges the replay of its saved crash state, which had these failures.
-    pub fn answer_of_saved_state(&self, failures: &[Failure]) -> SavedStateAnswer {
+impl SavedStateAnswer {
+    /// Judges the replay of a saved crash state, which had these failures. `is_same` recognizes the saved failure.
+    pub fn of(failures: &[Failure], is_same: impl Fn(&Failure) -> bool) -> SavedStateAnswer {
         // The replay takes over the history of the first run, whose failures say nothing about today's program.
         let of_copy = Vec::from_iter(
             failures
@@ -46,13 +46,15 @@ impl Finding {
             return SavedStateAnswer::NoFailure;
         };
 
-        if of_copy.iter().any(|failure| self.shows(failure)) {
+        if of_copy.iter().any(|failure| is_same(failure)) {
             SavedStateAnswer::StillThere
         } else {
             SavedStateAnswer::OtherFailure(first.symptom.title())
         }
     }
+}
 
+impl Finding {
     /// Returns what a run says about this finding.
     pub fn answer<'a>(&self, record: &'a Record) -> Answer<'a> {
         let mut failures = record.failures.iter();

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::checks::catalogue;
-use crate::failures::{
-    Class, Failure, Identity, KeyPattern, Known, Needs, subject, symptom_in_driver,
-};
+use crate::failures::{Class, Failure, Identity, KeyPattern, Known, Needs, subject};
 use crate::findings::control::Control;
 use crate::findings::finding::Finding;
 
@@ -51,10 +49,9 @@ impl Finding {
     pub(super) fn identity(&self) -> Identity {
         Identity {
             symptom: self.symptom().clone(),
-            in_driver: symptom_in_driver(&self.failure),
             varying: self.varying.clone(),
-            site: self.failure.sites().next().cloned(),
             any_failure_of: self.any_failure_of.clone(),
+            ..Identity::of(&self.failure)
         }
     }
 

@@ -134,18 +134,17 @@ fn failed_state(
         .clone()
         .or(earlier.target.binary.filter(|binary| binary.exists()));
 
-    if !is_named && !state.is_of(&target) {
-        let changed = if state.state().is_of_program() {
-            "the program, the check or the setup"
-        } else {
-            "the program, its system file or a script beside it"
-        };
-        notes.push(format!("{changed} has changed, so the whole test runs again, and not only its saved crash state"));
-        return Ok(None);
-    }
-    if !is_named && let Some(file) = build_watch::changed_file(directory) {
+    let changed = if state.is_of(&target) {
+        build_watch::changed_file(directory)
+    } else if state.state().is_of_program() {
+        Some("the program, the check or the setup".into())
+    } else {
+        Some("the program, its system file or a script beside it".into())
+    };
+    if !is_named && let Some(changed) = changed {
         notes.push(format!(
-            "{file} has changed, so the whole test runs again, and not only its saved crash state"
+            "{changed} has changed, so the whole test runs again; to test a fix of the recovery on the saved crash state, replay {}",
+            state.directory().display()
         ));
         return Ok(None);
     }

@@ -264,7 +264,13 @@ impl Failures {
     ) -> io::Result<()> {
         let run = worker.examination.first.run();
         let source = source_of(worker.examination, &suspect.job);
-        source.explain(run, &suspect.job.crashed, &mut suspect.state, cause);
+        source.explain(
+            run,
+            &suspect.job.crashed,
+            &mut suspect.state,
+            &suspect.result,
+            cause,
+        );
 
         if self.triage.keep(&suspect.signature, &suspect.state) {
             self.save(worker, suspect)?;

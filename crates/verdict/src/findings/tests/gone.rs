@@ -270,19 +270,19 @@ fn a_saved_state_shows_a_finding_only_by_the_same_failure() {
     let finding = &night.findings[0];
     let loss = [in_crash_state(Class::LostWrite, "")];
     assert_eq!(
-        finding.answer_of_saved_state(&loss),
+        SavedStateAnswer::of(&loss, |failure| finding.shows(failure)),
         SavedStateAnswer::StillThere
     );
 
     let missing_package = [in_crash_state(Class::Crash, "No module named codec")];
     assert!(matches!(
-        finding.answer_of_saved_state(&missing_package),
+        SavedStateAnswer::of(&missing_package, |failure| finding.shows(failure)),
         SavedStateAnswer::OtherFailure(_)
     ));
 
     let of_old_history = [Failure::example(Class::LostWrite, "")];
     assert_eq!(
-        finding.answer_of_saved_state(&of_old_history),
+        SavedStateAnswer::of(&of_old_history, |failure| finding.shows(failure)),
         SavedStateAnswer::NoFailure
     );
 }

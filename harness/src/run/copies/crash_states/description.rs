@@ -12,7 +12,7 @@ use workloads::ledger::{self, Effect};
 use console::secrets;
 use records::node::NodeId;
 use records::run::calls;
-use records::run::copies::Cut;
+use records::run::copies::{CopyResult, Cut};
 use records::run::crash_states::{Crash, CrashState, Moment, Recorded};
 use records::run::load::StoredRun;
 
@@ -155,6 +155,7 @@ impl Source {
         run: &StoredRun,
         crashed: &Crashed,
         state: &mut CrashState,
+        result: &CopyResult,
         cause: Option<CrashCause>,
     ) {
         let description = Description {
@@ -162,8 +163,14 @@ impl Source {
             crashed,
             operations: &|index| self.operation(run, index),
         };
+        // A wrong answer may rest on the files of any node, but a crash only on those of its own node.
+        let later_causes = result.run.iter().flat_map(|run| &run.ending.causes);
+        let causes = result.cause.iter().chain(later_causes);
+        let failed = Vec::from_iter(causes.filter_map(|cause| NodeId::parse(&cause.node)));
+        let is_involved = |disk| failed.is_empty() || failed.contains(&NodeId(disk as u16 + 1));
+
         if let Some(recorded) = &mut state.recorded {
-            recorded.calls = description.last_calls();
+            recorded.calls = description.last_calls(is_involved);
             recorded.cause = cause;
             // The calls quote a command's output, and end up below fields of a verdict that are never masked.
             secrets::current().mask_in(&mut recorded.calls);

@@ -9,7 +9,7 @@ use sandbox::isolation::{self, Cover};
 use serde::{Deserialize, Serialize};
 
 use super::{SAMPLE, repeat};
-use crate::run::build_watch::digest_of_program;
+use crate::run::build_watch::{changed_file, digest_of_program};
 use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
 use crate::run::old_data::replace_in_texts;
@@ -27,13 +27,13 @@ use records::run::copies::{CopyResult, CopyRun};
 use records::run::crash_states::{
     self, CrashState, CrashStatesFile, DIRECTORY, RECORDS, StartedState,
 };
-use records::run::load;
+use records::run::load::{self, StoredRun};
 use records::run::run_end::{self, RunEnd};
 use records::series::campaign::FINDING;
 use stdx::files;
 use verdict::checks::catalogue;
 use verdict::checks::copies::FirstRun;
-use verdict::failures::Known;
+use verdict::failures::{Failure, Known};
 
 /// The records from which the writes and the promises of a run follow.
 const OF_RUN: [&str; 6] = [
@@ -138,6 +138,24 @@ impl FailedState {
     /// Returns true if this target has the program that has left the state.
     pub fn is_of(&self, target: &Target) -> bool {
         digest_of_program(target) == self.file.place.program
+    }
+
+    /// Returns true if the program differs from the one that has left the state, or a library or script of its run does.
+    pub fn has_changed(&self, target: &Target) -> bool {
+        let run = self.directory().ancestors().nth(2);
+        !self.is_of(target) || run.and_then(changed_file).is_some()
+    }
+
+    /// Returns the failures that the state had when it was saved.
+    ///
+    /// # Errors
+    /// Its records are missing or damaged.
+    pub fn failures(&self) -> Result<Vec<Failure>, Error> {
+        let records = self.records();
+        let run = StoredRun::read(&records)?;
+        let first = FirstRun::of(&records, &run);
+        let StartedState { state, result } = &self.file.copies[0];
+        Ok(first.events_of(state, &first.judge_state(state, result)))
     }
 
     pub(in crate::run) fn place(&self) -> &crash_states::Place {

@@ -95,7 +95,9 @@ impl Examination<'_> {
 
         let run = self.bench.first.run();
         let mut state = attempt.source.describe(run, &crashed, number, attempt.kind);
-        attempt.source.explain(run, &crashed, &mut state, cause);
+        attempt
+            .source
+            .explain(run, &crashed, &mut state, &trial.result, cause);
         state.late_nodes = trial.state.late_nodes;
         trial.state = state.clone();
         let signature = self.signature(&trial);
