@@ -175,9 +175,12 @@ impl Nemesis {
         )
     }
 
-    /// Returns all healed faults, sorted by id.
+    /// Returns all healed faults, and those that a hold keeps in force, sorted by id.
     pub fn injections(&self) -> Vec<Injection> {
         let mut done = lock(&self.done).clone();
+        if self.cluster.hold().has_begun() {
+            done.extend_from_slice(&lock(&self.active));
+        }
         done.sort_by_key(|injection| injection.id);
         done
     }

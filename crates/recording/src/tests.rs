@@ -625,3 +625,46 @@ fn a_record_is_torn_within_its_header_among_the_first_states() {
         .filter_map(|state| Some(recorded.files(&state.crashed).get("log")?.len()));
     assert!(lengths.any(|length| (1..16).contains(&(length % RECORD))));
 }
+
+#[test]
+fn the_last_calls_include_those_of_each_involved_node() {
+    let directory = tempfile::tempdir().unwrap();
+    let [store, first, second] = ["recording", "n1", "n2"].map(|name| directory.path().join(name));
+    for path in [&store, &first, &second] {
+        fs::create_dir(path).unwrap();
+    }
+    let model = directory.path().join("model");
+    fs::write(&model, "").unwrap();
+    let roots = [&*first, &*second];
+    let began = Instant::now();
+    let recorder =
+        Recorder::begin(&store, &roots, 2, DiskModel::default(), began, NO_LIMITS).unwrap();
+
+    for (number, disk) in [0, 1, 1, 0, 1].into_iter().enumerate() {
+        let root = roots[disk].metadata().unwrap().ino();
+        let disk = recorder.of_disk(disk);
+        let mut writer = disk.writer(Instant::now());
+        let name = writer.name(root, format!("file{number}").as_ref());
+        let created = writer.created(u64::MAX - number as u64, &model, name);
+        writer.push(DiskEvent::Change(created.unwrap()));
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    let timeline = Timeline::new(recorder.finish().unwrap());
+    let crashed = timeline.crash(State {
+        position: 5,
+        event: 4,
+        losses: None,
+    });
+    let description = Description {
+        timeline: &timeline,
+        crashed: &crashed,
+        operations: &|_| String::new(),
+    };
+
+    let files = |has_all| {
+        let calls = description.last_calls(|_| has_all);
+        Vec::from_iter(calls.into_iter().map(|call| call.subject))
+    };
+    assert_eq!(files(false), ["file1", "file2", "file4"]);
+    assert_eq!(files(true), ["file0", "file1", "file2", "file3", "file4"]);
+}

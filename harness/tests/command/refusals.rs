@@ -25,6 +25,25 @@ fn what_makes_no_sense_is_refused_in_one_sentence() {
 }
 
 #[test]
+fn a_shell_needs_a_single_run_and_a_capture_needs_packets() {
+    let shell = "--shell-on-failure=true";
+    refused(
+        &[shell, "--nemesis", "swarm"],
+        64,
+        &["single run", "--replay"],
+    );
+    refused(&[shell, "--repeat", "2"], 64, &["drop --repeat"]);
+    refused(&["modes", shell], 64, &["single run"]);
+    refused(
+        &["campaign", "--preset", "nightly", shell],
+        64,
+        &["--replay"],
+    );
+    refused(&["--shell-on-failure"], 64, &["needs a terminal"]);
+    refused(&["--pcap", "--links", "proxies"], 64, &["--links packets"]);
+}
+
+#[test]
 fn a_flag_whose_effect_would_be_made_up_is_refused() {
     let file = tempfile::NamedTempFile::new().expect("a file");
     let injection = "[[fault]]\nat = \"1s\"\nfor = \"1s\"\nfault = \"pause\"\n";

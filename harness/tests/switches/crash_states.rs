@@ -60,6 +60,7 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
             &[
                 "starting on the files of a power loss",
                 "with --assume-changed",
+                "STILL THERE",
             ],
         );
     }
@@ -73,6 +74,31 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
     )
     .unwrap();
     run(directory, &replay).expect(0, &["the whole test runs again"]);
+}
+
+#[test]
+#[ignore = "a live run"]
+fn live_a_replay_says_whether_the_recovery_from_its_state_is_fixed() {
+    let store = store("read-only", "");
+    let directory = store.path();
+    run(directory, FLAGS).expect(3, &[]);
+    let states = directory
+        .join(LATEST)
+        .canonicalize()
+        .unwrap()
+        .join("crash-states");
+    let state = fs::read_dir(states).unwrap().flatten().next().unwrap();
+    let replay = format!("--replay {}", state.path().display());
+
+    run(directory, &replay).expect(3, &["STILL THERE"]);
+    run(directory, &format!("{replay} --assume-changed")).expect(3, &["its recovery is not fixed"]);
+
+    let file = directory.join("db.toml");
+    let fixed = fs::read_to_string(&file)
+        .unwrap()
+        .replace("read-only", "healthy");
+    fs::write(&file, fixed).unwrap();
+    run(directory, &replay).expect(0, &["GONE"]);
 }
 
 #[test]

@@ -10,6 +10,7 @@ mod findings;
 mod first_start;
 mod old_data;
 mod operator;
+mod shell;
 mod table;
 mod values;
 

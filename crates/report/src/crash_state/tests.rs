@@ -162,6 +162,15 @@ fn the_terminal_has_the_cause_the_crash_the_calls_and_the_replay() {
 }
 
 #[test]
+fn a_crash_with_calls_on_several_nodes_names_all_as_its_victims() {
+    let mut state = missing_sync("db");
+    assert!(crashes(&state).starts_with("a power loss at"));
+
+    state.recorded.as_mut().unwrap().calls[0].node = Some("n2".into());
+    assert!(crashes(&state).starts_with("a power loss of all nodes at"));
+}
+
+#[test]
 fn another_state_with_the_same_number_is_not_offered() {
     let directory = tempfile::tempdir().unwrap();
     let mut state = missing_sync("db");

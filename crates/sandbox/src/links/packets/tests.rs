@@ -63,6 +63,27 @@ fn packets_pass_and_count_and_a_cut_acts_at_once() {
     super::within(&own, all).unwrap();
 }
 
+#[test]
+fn a_capture_has_the_packets_of_healthy_links_and_those_that_a_cut_drops() {
+    let Ok(own) = veth::namespace() else {
+        crate::util::left_out("this user may create no network");
+        return;
+    };
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("traffic.pcapng");
+    let capture = || {
+        let links = Links::of_packets(&[1, 2].map(address))?;
+        links.capture(&path, std::time::Instant::now(), 1 << 20)?;
+        exchange(&links)?;
+        links.finish_capture().unwrap()
+    };
+    super::within(&own, capture).unwrap();
+
+    let text = String::from_utf8_lossy(&std::fs::read(&path).unwrap()).into_owned();
+    assert!(text.matches("hello").count() >= 20);
+    assert!(text.contains("n1 to n2: dropped") && text.contains("n2 to n1: delivered"));
+}
+
 fn use_gateway(links: &Links) -> io::Result<()> {
     let patience = Duration::from_secs(20);
     let [sender, receiver] = [1, 2].map(|node| {
