@@ -77,16 +77,22 @@ fn a_commit_is_wrong_only_if_half_of_the_voters_cannot_have_the_entry() {
 }
 
 #[test]
-fn a_long_log_is_wrong_only_once_its_node_has_committed_the_whole_log_of_the_leader() {
+fn a_crash_of_a_node_with_an_old_term_names_both_logs() {
     let mut script = Script::new(3);
-    for (step, commit) in [("cut B", 1), ("heal", 3)] {
-        script.step(step).status(2, "follower", [1, commit, 8]);
-        script.status(1, "leader", [1, 3, 3]).wait(50);
-    }
-    script.status(1, "leader", [1, 3, 3]);
+    script.step("cut B").status(2, "follower", [1, 1, 13]);
+    script.step("heal").status(1, "leader", [2, 5, 5]);
 
-    let frames = with_stale_read(&mut script);
-    assert_eq!(marked(&frames), (2, Some("n2"), Some(Part::Position)));
+    let crash = Detection {
+        kind: Kind::Crash,
+        node_id: Some("n2".into()),
+        certain_ns: Some(script.now_ns()),
+        ..Detection::default()
+    };
+    let frames = of(&script.run(), &crash);
+    assert_eq!(marked(&frames), (2, Some("n2"), Some(Part::Process)));
+
+    let reason = frames.first_wrong.unwrap().reason.unwrap();
+    assert!(reason.ends_with("at 13 in term 1, and that of leader n1 at 5 in term 2"));
 }
 
 #[test]

@@ -6,13 +6,13 @@
 //! |---|---|
 //! | a broken invariant, whichever failure it belongs to | that of its status or its event |
 //! | a leader has committed an entry that half of its voters lack | that of the new commit index |
-//! | a follower has committed the leader's whole log, and has further entries | the first with both statuses |
 //! | a cluster that does not serve or recover has a silent node, a stale term, no leader, or a node that stays behind | the first in which that has lasted for a second |
-//! | any other failure | that of the wrong reply or the crash |
+//! | a crash | that of the log line which says why |
+//! | any other failure | that of the wrong reply |
 
 use super::states::States;
 use crate::accounts::scene::position;
-use crate::accounts::{Run, operations};
+use crate::accounts::{Run, lines, operations};
 use crate::checks::catalogue::OUTAGES;
 use console::excerpt::shortened;
 use records::node::NodeId;
@@ -51,12 +51,13 @@ pub(super) fn first(
     for [before, frame] in frames.array_windows() {
         for node in 0..frame.nodes.len() {
             signs.extend(search.commit_without_quorum(node, before, frame));
-            signs.extend(search.entries_beyond_leader(node, frame));
         }
     }
     signs.extend(search.broken_invariant(detection));
     if detection.kind == Kind::NoRecovery || detection.check == OUTAGES.name {
         signs.extend(search.standstill(detection));
+    } else if detection.kind == Kind::Crash {
+        signs.extend(search.crash(detection));
     } else {
         signs.extend(search.failure(detection));
     }
@@ -76,12 +77,13 @@ fn sign(frame: &Frame, node: Option<usize>, part: Part, reason: String) -> Optio
 fn part_of(invariant: &str) -> Option<Part> {
     Some(match invariant.get(..3)? {
         "V01" | "V29" => Part::Role,
-        "V02" | "V03" | "V24" => Part::Term,
+        "V02" | "V03" | "V24" | "V27" | "V28" => Part::Term,
         "V04" | "V05" | "V06" => Part::Position,
         "V07" | "V08" | "V09" => Part::Commit,
         "V10" | "V11" => Part::Applied,
         "V12" => Part::Digest,
         "V17" => Part::Voters,
+        "V18" | "V19" => Part::Read,
         _ => return None,
     })
 }
@@ -118,7 +120,6 @@ impl Search<'_> {
 
         let part = match (&detection.kind, &detection.wrong) {
             (Kind::Invariant(name), _) => part_of(name),
-            (Kind::Crash, _) => Some(Part::Process),
             (Kind::OwnTest(_), _) | (_, None) => None,
             (_, Some(wrong)) if wrong.outcome == Outcome::Answered => Some(Part::Read),
             (_, Some(_)) => Some(Part::Write),
@@ -197,31 +198,32 @@ impl Search<'_> {
         sign(frame, Some(leader), Part::Commit, reason)
     }
 
-    /// A Raft leader begins its term with an entry, which replaces all older entries from that position on.
-    fn entries_beyond_leader(&self, node: usize, frame: &Frame) -> Option<FirstWrong> {
-        let own = self.states.status(node, frame)?;
-        let replica = own.replica.as_ref().filter(|it| it.members.is_some())?;
-        let commit = replica.commit?;
-        let leader = position(own.leader.as_ref()?).filter(|it| *it < frame.nodes.len())?;
+    /// A node may print its stack for a long time before it ends. Its last status often shows what it was busy with.
+    fn crash(&self, detection: &Detection) -> Option<FirstWrong> {
+        let node =
+            position(detection.node_id.as_ref()?).filter(|it| *it < self.states.names.len())?;
+        let ended_ns = detection.certain_ns?;
+        let logged_ns = lines::logged_ns(self.run, detection);
+        let frame = self.frame_at(logged_ns.map_or(ended_ns, |at_ns| at_ns.min(ended_ns)))?;
 
-        // The leader's log may have grown since an earlier status.
-        let (at_ns, _) = self.states.statuses(node, frame.to_ns).last()?;
-        let earlier = self.states.statuses(leader, at_ns + REPLY_NS).len();
-        let (_, later) = self.states.statuses(leader, u64::MAX).get(earlier)?;
-        let (_, same_time) = self.states.statuses(leader, at_ns + REPLY_NS).last()?;
-        let is_same_reign = later.role.leads() && later.term == own.term;
-        if !is_same_reign || commit < same_time.last || own.last <= later.last {
-            return None;
+        let mut reason = format!("{} crashed", self.names(&[node]));
+        if let Some((_, own)) = self.states.statuses(node, frame.to_ns).last()
+            && let Some((leader, newer)) = self
+                .partners(node, frame)
+                .into_iter()
+                .find(|(_, it)| it.role.leads())
+            && own.term < newer.term
+        {
+            reason += &format!(
+                "; its log had ended at {} in term {}, and that of leader {} at {} in term {}",
+                own.last,
+                own.term,
+                self.names(&[leader]),
+                newer.last,
+                newer.term
+            );
         }
-
-        let reason = format!(
-            "{} has committed the whole log of its leader {}, which ends at {}, but keeps entries up to {} that the leader never had",
-            self.names(&[node]),
-            self.names(&[leader]),
-            same_time.last,
-            own.last
-        );
-        sign(frame, Some(node), Part::Position, reason)
+        sign(frame, Some(node), Part::Process, reason)
     }
 
     /// Returns the frame from which a cluster was stuck in the way in which Ordeal has waited longest for it.

@@ -197,6 +197,13 @@ fn of_causes(excerpt: &Excerpt, log: &Log, causes: &[LogLine]) -> BTreeSet<usize
     chosen
 }
 
+/// Returns the time of the line that says why a detection has failed.
+pub(super) fn logged_ns(run: &Run, detection: &Detection) -> Option<u64> {
+    let line = detection.line.as_ref()?;
+    let log = run.logs.iter().find(|log| log.name() == line.log)?;
+    log.time_ns(line.offset)
+}
+
 /// Names the writer of a log: its node, and perhaps a program.
 pub fn source(names: &NodeNames, log: &Log) -> String {
     let owner = log.source.owner();

@@ -23,7 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use checker::{Involved, Outcome};
 
 use crate::accounts::suspect::effects::Effect;
-use crate::accounts::{Run, winner};
+use crate::accounts::{Run, lines, winner};
 use crate::failures::operations::on_key;
 use crate::metrics::leaders::{Leaders, Reign, Role};
 use crate::metrics::operations::only_reads;
@@ -117,7 +117,9 @@ impl<'a> Intervals<'a> {
             }
             (Kind::Crash | Kind::Logged, Some(node)) => {
                 let ended_ns = detection.certain_ns?;
-                let bad_ns = self.logged_ns(detection).unwrap_or(ended_ns).min(ended_ns);
+                let bad_ns = lines::logged_ns(self.run, detection)
+                    .unwrap_or(ended_ns)
+                    .min(ended_ns);
                 Some(Interval::of_node(
                     node,
                     self.worked_ns(node, bad_ns),
@@ -159,7 +161,7 @@ impl<'a> Intervals<'a> {
         effects: &[Effect<'_>],
     ) -> Option<Interval> {
         let certain_ns = detection.certain_ns?;
-        if let Some(logged_ns) = self.logged_ns(detection) {
+        if let Some(logged_ns) = lines::logged_ns(self.run, detection) {
             let bad_ns = logged_ns.min(certain_ns);
             return Some(Interval::of_node(
                 node,
@@ -401,13 +403,6 @@ impl<'a> Intervals<'a> {
                 && history.verb(earlier) == command
         })?;
         Some(columns.time_ns(passed.invoke()))
-    }
-
-    /// Returns when the line of a detection was logged. `None` if the run did not record that.
-    fn logged_ns(&self, detection: &Detection) -> Option<u64> {
-        let line = detection.line.as_ref()?;
-        let log = self.run.logs.iter().find(|log| log.name() == line.log)?;
-        log.time_ns(line.offset)
     }
 
     /// Returns the node of an operation as the records call it.
