@@ -4,15 +4,20 @@ use std::collections::BTreeMap;
 
 use crate::document::{self, Block};
 use crate::units::{count, counted};
-use records::faults::sequence::Form;
+use records::faults::sequence::{Form, Sequence};
 use records::result::account::{Account, PlayedSequence};
 use records::result::verdict::FaultFigures;
 use records::run::injection::Injection;
 
-/// Returns the steps as a numbered list, with one item in each line.
-pub fn numbered(sentences: Vec<String>) -> Vec<String> {
-    let items = sentences.into_iter().zip(1..);
-    Vec::from_iter(items.map(|(sentence, number)| format!("{number}. {sentence}")))
+/// Returns the steps as a numbered list, with the nodes that had their roles in a failed run.
+pub fn numbered(steps: &Sequence, played: Option<&PlayedSequence>) -> Vec<String> {
+    let has_leader = played.is_none_or(|played| played.has_leader);
+    let sentences = steps.sentences(has_leader, &|_, _, role| played?.node_of(role));
+    Vec::from_iter(
+        (1..)
+            .zip(sentences)
+            .map(|(number, sentence)| format!("{number}. {sentence}")),
+    )
 }
 
 /// Says what comes before the list of steps. It has no punctuation at its end.
@@ -44,7 +49,7 @@ pub(crate) fn later_steps(played: &PlayedSequence) -> Option<String> {
 /// Lists the steps that began before the failure was certain.
 fn steps(played: &PlayedSequence) -> Vec<Block> {
     let mut sentences =
-        (played.steps).sentences_with(played.has_leader, &|_, _, role| played.node_of(role));
+        (played.steps).sentences(played.has_leader, &|_, _, role| played.node_of(role));
     sentences.truncate(sentences.len().saturating_sub(played.later_steps));
     vec![
         Block::Paragraph(introduction(played) + ":"),

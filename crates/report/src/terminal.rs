@@ -231,7 +231,7 @@ fn write_checks(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::io::Resu
                 copies.push(copy);
                 continue;
             }
-            lines.extend(in_short(run, detection));
+            lines.extend(in_short(run, detection, &summary));
             if first == Some(*detection) && !run.plan.runs_one_program() {
                 let used = height(&summary) + lines.iter().map(|line| height(line)).sum::<usize>();
                 lines.extend(details(&accounts::of(run, detection), used));
@@ -380,7 +380,7 @@ fn mark(verdict: &CheckVerdict) -> &'static str {
 }
 
 /// Returns the lines that each failure gets: when and where, the likeliest power loss, and why it is wrong.
-fn in_short(run: &Run, detection: &Detection) -> Vec<String> {
+fn in_short(run: &Run, detection: &Detection, heading: &str) -> Vec<String> {
     if run.plan.runs_one_program() {
         let output = detection.output().unwrap_or_default();
         return output.lines().map(String::from).collect();
@@ -398,6 +398,14 @@ fn in_short(run: &Run, detection: &Detection) -> Vec<String> {
 
     // Without a violation, the summary of the check has the explanation.
     if let Some(explanation) = detection.proof.as_ref().and(words::explanation(detection)) {
+        // The report has the records behind an invariant that breaks beside the first failure.
+        if matches!(detection.kind, Kind::Invariant(_)) && run.detections.first() != Some(detection)
+        {
+            let gist = explanation.lines().next().unwrap_or_default();
+            lines.extend((!heading.contains(gist.trim_end_matches('.'))).then(|| gist.into()));
+            return lines;
+        }
+
         let named = format!("{}: {explanation}", words::name(detection));
         lines.extend(named.lines().map(String::from));
     }
@@ -418,8 +426,9 @@ fn details(account: &Account, used: usize) -> Vec<String> {
         rows.retain(|row| matches!(row.role, Some(Role::Wrong | Role::Involved)));
         rows.drain(..rows.len().saturating_sub(OPERATIONS_BESIDE_FRAMES));
     }
-    // The clause has said all about a single operation.
-    if account.operations.len() <= 1 {
+    // The clause has said all about a single operation, and the steps need the room of a pair that a sentence has explained.
+    let is_told = account.sequence.is_some() && account.detection.explanation.is_none();
+    if account.operations.len() <= 1 || is_told {
         rows.clear();
     }
 
@@ -451,6 +460,11 @@ fn remarks(account: &Account) -> Vec<String> {
             .get(..1)
             .map_or_default(document::lines),
     );
+
+    // The frames of a sequence show who led, and which links worked.
+    if account.sequence.is_some() {
+        return lines;
+    }
     let has_rivals = (account.leaders.iter().flatten()).any(|leader| leader.rival.is_some());
     if has_rivals || account.core.is_some() {
         lines.extend(words::leaders(account));

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use crate::document::{Block, Column, Fact, Mark, Style, Table};
 use crate::story::clipped;
-use crate::units::{counted, moment};
+use crate::units::moment;
 use records::result::account::{Account, Condition, FirstWrong, Frame, Frames, Part};
 
 /// Most characters in a line of the terminal's table, which is indented by five.
@@ -17,7 +17,7 @@ const WIDEST: usize = 95;
 const LONGEST_NAME: usize = 40;
 const LONGEST_VALUE: usize = 16;
 /// Number of the last characters of a digest that a summary shows.
-const OF_DIGEST: usize = 6;
+const OF_DIGEST: usize = 4;
 /// Number of the columns before those of the nodes.
 const BEFORE_NODES: usize = 3;
 
@@ -92,14 +92,21 @@ impl Row<'_> {
         parts.into_iter().filter_map(with_words).collect()
     }
 
-    /// Returns the same as a cell. It repeats only a fault, unless the row is the first or the wrong one.
+    /// Returns the same as a cell. Most cells have only what has changed.
     fn cell(&self, node: usize, form: Form, is_first: bool) -> String {
+        let is_whole = is_first
+            || self
+                .wrong
+                .is_some_and(|it| it.node.is_none_or(|it| it == node));
         let mut summary = self.summary(node, form);
         summary.retain(|(part, words)| {
+            let is_compared = self.wrong.is_some() && Some(*part) == self.watched;
             let is_usual = ["up", "follower"].contains(&words.as_str());
-            let is_repeated = is_first || self.wrong.is_some() || *part == Part::Process;
-            self.has_changed(node, *part) || is_repeated && !is_usual
+            self.has_changed(node, *part) || (is_whole || is_compared) && !is_usual
         });
+        if summary.len() > 1 {
+            summary.retain(|(_, words)| words != "up");
+        }
 
         let words = Vec::from_iter(summary.into_iter().map(|(_, words)| words));
         words.join(if form == Form::Short { " " } else { ", " })
@@ -108,6 +115,7 @@ impl Row<'_> {
 
 fn in_words(part: Part, value: &str, form: Form) -> String {
     let label = match (part, form) {
+        (Part::Role, Form::Short) => return value.replace("pre-candidate", "pre-cand."),
         (Part::Process | Part::Role, _) => "",
         (Part::Term, Form::Short) => "t",
         (Part::Position, Form::Short) => "@",
@@ -124,7 +132,8 @@ fn in_words(part: Part, value: &str, form: Form) -> String {
         (Part::Digest, _) => {
             let skipped = value.chars().count().saturating_sub(OF_DIGEST);
             let end = String::from_iter(value.chars().skip(skipped));
-            return format!("digest {}{end}", if skipped > 0 { "…" } else { "" });
+            let dots = if skipped > 0 { "…" } else { "" };
+            return format!("digest {dots}{end}");
         }
         _ => &format!("{part} "),
     };
@@ -153,7 +162,8 @@ pub(crate) fn first_wrong(frames: &Frames) -> Option<Fact> {
         (None, None, Some(part)) => format!(", the {part}"),
         (None, None, None) => String::new(),
     };
-    Some(Fact::new("First wrong", format!("{step}{what}.")))
+    let remark = wrong.remark.as_ref().map_or_default(|it| format!(" {it}."));
+    Some(Fact::new("First wrong", format!("{step}{what}.{remark}")))
 }
 
 /// Says which steps the frames show. It has no punctuation at its end.
@@ -166,7 +176,7 @@ fn introduction(account: &Account, frames: &Frames) -> String {
 
     let shown = frames.list.iter().filter(|frame| frame.number > 0).count();
     if shown < frames.steps() {
-        words += &format!(" ({shown} of {})", counted(frames.steps(), "step"));
+        words += &format!(", {shown} of {} shown", frames.steps());
     }
     words
 }
@@ -212,7 +222,7 @@ pub(crate) fn in_full(account: &Account) -> Vec<Block> {
     if account.frames.is_empty() {
         return Vec::new();
     }
-    let legend = r#"A cell shows what has changed on its node, except in the first row and the bold one. "log" is the last index of the log."#;
+    let legend = r#"A cell shows what has changed on its node, except in the first row, and for the wrong node in the bold row. "log" is the last index of the log."#;
     vec![
         Block::Table(table(account, &account.frames, Form::Long)),
         Block::Note(legend.into()),
@@ -226,7 +236,7 @@ pub(crate) fn in_short(account: &Account, most: usize) -> Vec<Block> {
 
     let mut states = frames.list.iter().flat_map(|frame| &frame.nodes);
     if states.any(|it| it.value(Part::Term).or(it.value(Part::Position)).is_some()) {
-        table.caption += " (t: term, @: log position)";
+        table.caption += " (t: term, @: log index)";
     }
 
     // The nodes to which the least has happened give way first.

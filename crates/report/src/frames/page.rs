@@ -83,7 +83,7 @@ fn frame(frames: &Frames, row: &Row<'_>, traffic: Option<&Traffic>) -> Html {
             summary {
                 span.step { @if frame.number > 0 { b { (frame.number) } " " } (frame.sentence) }
                 @for (node, name) in frames.nodes.iter().enumerate() {
-                    span.node.stale[frame.nodes[node].is_stale] {
+                    span.node.wrong[row.wrong.is_some_and(|wrong| wrong.node == Some(node))] {
                         b { (name) " " }
                         @for (part, words) in row.summary(node, Form::Long) { (value(row, node, part, &words)) " " }
                     }
@@ -109,7 +109,7 @@ fn value(row: &Row<'_>, node: usize, part: Part, words: &str) -> Html {
     html! {
         @if row.is_wrong(node, part) { mark.wrong { (words) } }
         @else if row.has_changed(node, part) { mark { (words) } }
-        @else { span { (words) } }
+        @else { span.stale[row.frame.nodes[node].is_stale && part.is_of_status()] { (words) } }
     }
 }
 
@@ -128,7 +128,7 @@ fn state(frames: &Frames, row: &Row<'_>) -> Html {
                         tr {
                             th scope="row" { (part.word()) }
                             @for (node, state) in nodes.iter().enumerate() {
-                                td.stale[state.is_stale && part.is_of_status()] {
+                                td {
                                     @if let Some(words) = state.value(part) { (value(row, node, part, words)) }
                                 }
                             }

@@ -10,12 +10,12 @@ fn the_terminal_shows_what_has_changed_and_the_whole_wrong_frame() {
     let account = account_of(&stale_read(3, 4).run());
 
     let expected = [
-        "these steps led to the failure (t: term, @: log position):",
+        "these steps led to the failure (t: term, @: log index):",
         "     step         n1            n2                           n3",
         "     before       leader t1 @1  t1 @1                        t1 @1",
         "  1  cut n2                     cut off",
-        "  2  write at n1  @2            cut off @2                   @2",
-        "! 3  wait 100ms   leader t1 @2  cut off t1 @2 read no value  t1 @2",
+        "  2  write at n1  @2            @2                           @2",
+        "! 3  wait 100ms                 cut off t1 @2 read no value",
         "first wrong: after step 3 (wait 100ms), the value read at n2.",
     ];
     assert_eq!(document::lines(&in_short(&account, 10)), expected);
@@ -26,7 +26,7 @@ fn many_steps_on_many_nodes_fit_a_terminal() {
     let account = account_of(&stale_read(9, 200).run());
     let lines = document::lines(&in_short(&account, 5));
 
-    assert!(lines[0].contains("(5 of 199 steps)") && lines[0].contains("without n"));
+    assert!(lines[0].contains("5 of 199 shown"));
     assert!(lines[1].contains("n2") && lines.len() == 8, "{lines:#?}");
     assert!(lines[1..].iter().all(|line| line.chars().count() <= WIDEST));
 }

@@ -7,14 +7,13 @@ use verdict::findings::{Finding, played_at};
 /// Returns the lines that list each sequence of the finding's smallest plan, as a replay plays it.
 pub(super) fn lines(finding: &Finding, plan: &Plan) -> Vec<String> {
     let played = played_at(finding.example());
-    let has_leader = played.is_none_or(|played| played.has_leader);
     let faults = plan.stimulus.schedule.iter();
     let sequences = Vec::from_iter(faults.filter_map(|fault| Sequence::of_spec(&fault.spec)));
 
     let mut lines = Vec::new();
     for copies in sequences.chunk_by(Sequence::eq) {
         let sequence = &copies[0];
-        lines.extend(report::sequence::numbered(sequence.sentences(has_leader)));
+        lines.extend(report::sequence::numbered(sequence, played));
         lines.push(format!("steps: {sequence}"));
         lines.push(format!("afterwards, Ordeal {}", ending(sequence)));
 

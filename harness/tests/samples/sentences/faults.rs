@@ -127,8 +127,7 @@ fn no_fault_acted(run: &Run, _: &Sentence<'_>) -> bool {
 /// Returns the time by which the first failure on the terminal was certain. For a failed recovery, that is the end of the run.
 pub(super) fn failed_by_ns(run: &Run) -> u64 {
     static TIME: LazyLock<Regex> = LazyLock::new(|| {
-        let before =
-            r"^ +! +(?:[\d,.]+ – )?|crashed at |applied index at |served no request from \S+ s to ";
+        let before = r"^ +! +(?:[\d,.]+ – )?|: [\w-]+ (?:answered|acknowledged) \x22[^\x22]*\x22 at |crashed at |applied index at |served no request from \S+ s to ";
         Regex::new(&format!(r"(?m)(?:{before})([\d,.]+) s")).expect("a pattern")
     });
 
@@ -230,7 +229,10 @@ fn read_ended_in_step(run: &Run, sentence: &Sentence<'_>) -> bool {
     steps.retain(|step| number(&step["time_ns"]) <= failed_ns);
     let last = steps.iter().max_by_key(|step| number(&step["time_ns"]));
 
-    let wrong_row = format!(r"(?m)^ +! .* s  {} ", sentence.text("node"));
+    let wrong_row = format!(
+        r"(?m)^ +! .* s  {0} |: {0} answered ",
+        sentence.text("node")
+    );
     let is_at_node = failed_ns == u64::MAX
         || Regex::new(&wrong_row)
             .expect("a pattern")

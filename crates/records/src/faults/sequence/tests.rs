@@ -55,7 +55,7 @@ fn sentences_name_a_role_at_the_first_mention_of_its_letter() {
     let sequence = parsed("cut B; run snapshot at A; cut A; wait for leader; restart C");
 
     assert_eq!(
-        sequence.sentences(true),
+        sequence.sentences(true, &|_, _, _| None),
         [
             "Cut off follower B.",
             "Run snapshot on leader A.",
@@ -67,8 +67,19 @@ fn sentences_name_a_role_at_the_first_mention_of_its_letter() {
 }
 
 #[test]
+fn nodes_take_the_place_of_their_roles_but_not_of_other_words() {
+    let sequence = parsed("cut leader+B; wait for leader");
+    let node_of = |role| Some(if role == Role::Leader { "n1" } else { "n3" }.to_owned());
+
+    let texts = Vec::from_iter(sequence.steps.iter().map(|step| step.text_with(node_of)));
+    assert_eq!(texts, ["cut n1+n3", "wait for leader"]);
+    let sentences = sequence.sentences(true, &|_, _, role| node_of(role));
+    assert_eq!(sentences[0], "Cut off leader n1 and follower n3.");
+}
+
+#[test]
 fn a_database_without_a_leader_hears_of_none() {
-    for sentence in parsed(EVERY_STEP).sentences(false) {
+    for sentence in parsed(EVERY_STEP).sentences(false, &|_, _, _| None) {
         assert!(!sentence.contains("leader"), "{sentence}");
         assert!(!sentence.contains("follower"), "{sentence}");
     }

@@ -8,13 +8,8 @@ use super::{Control, Event, Letter, Links, Means, Role, Roles, Sequence, Step};
 type NodeOf<'a> = &'a dyn Fn(usize, &Step, Role) -> Option<String>;
 
 impl Sequence {
-    /// Returns one sentence for each step, such as `Cut off follower B.` Without `has_leader`, nodes have only letters.
-    pub fn sentences(&self, has_leader: bool) -> Vec<String> {
-        self.sentences_with(has_leader, &|_, _, _| None)
-    }
-
-    /// Does the same with the names of the nodes that have played the roles: `Cut off follower n2.`
-    pub fn sentences_with(&self, has_leader: bool, node_of: NodeOf<'_>) -> Vec<String> {
+    /// Returns one sentence for each step, such as `Cut off follower n2.` A letter without a node stays a letter.
+    pub fn sentences(&self, has_leader: bool, node_of: NodeOf<'_>) -> Vec<String> {
         let mut narrator = Narrator {
             node_of,
             steps: &self.steps,

@@ -123,6 +123,8 @@ pub struct FirstWrong {
     pub part: Option<Part>,
     /// What is wrong, as a clause. `None` if that is the failure itself.
     pub reason: Option<String>,
+    /// What is striking about that node in that frame, as a sentence without its full stop.
+    pub remark: Option<String>,
 }
 
 impl Part {

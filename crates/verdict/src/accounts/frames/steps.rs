@@ -19,6 +19,8 @@ const LONGEST: usize = 300;
 const AT_ONCE_NS: u64 = 50_000_000;
 /// Time before the first step that belongs to the first frame.
 const LEAD_IN_NS: u64 = 200_000_000;
+/// Longest time for which the last frame goes on after the failure.
+const AFTERMATH_NS: u64 = 200_000_000;
 
 /// Returns frames without states. The run's last record has the time `end_ns`.
 pub(super) fn before(run: &Run, detection: &Detection, end_ns: u64) -> Frames {
@@ -35,6 +37,13 @@ pub(super) fn before(run: &Run, detection: &Detection, end_ns: u64) -> Frames {
         of_faults(run, detection, &recorded, failed_ns)
     };
 
+    // The reads and the statuses that follow a step of a sequence belong to its frame, even if they come after the failure.
+    let next = list.iter().find(|frame| frame.from_ns > failed_ns);
+    let mut to_ns = match next.filter(|next| next.number > 0 || next.is_repair) {
+        Some(next) => next.from_ns.min(failed_ns + AFTERMATH_NS),
+        None => failed_ns.saturating_add(1),
+    };
+
     list.retain(|frame| frame.from_ns <= failed_ns);
     let Some(first) = list.first() else {
         return Frames::default();
@@ -42,7 +51,6 @@ pub(super) fn before(run: &Run, detection: &Detection, end_ns: u64) -> Frames {
     let from_ns = first.from_ns.saturating_sub(LEAD_IN_NS);
     list.insert(0, frame(from_ns, "before", "Before the first step"));
 
-    let mut to_ns = failed_ns.saturating_add(1);
     for frame in list.iter_mut().rev() {
         frame.to_ns = to_ns.saturating_sub(1);
         to_ns = frame.from_ns;
@@ -88,7 +96,7 @@ fn of_sequence<'a>(
         let mut nodes = record.nodes.iter().map(|node| names.of(node).to_owned());
         nodes.find(|node| !lettered.contains(&Some(node.clone())))
     };
-    let sentences = played.steps.sentences_with(played.has_leader, &node_of);
+    let sentences = played.steps.sentences(played.has_leader, &node_of);
 
     let mut list = Vec::new();
     for own in of_steps.chunk_by(|record, next| record.position == next.position) {

@@ -77,6 +77,24 @@ fn a_commit_is_wrong_only_if_half_of_the_voters_cannot_have_the_entry() {
 }
 
 #[test]
+fn a_leader_without_a_majority_of_its_voters_is_pointed_out() {
+    let remark = |side: &[u16]| {
+        let mut script = Script::new(5);
+        script
+            .step("cut A")
+            .cut(side, true)
+            .operation(3, "write", json!(1));
+        let frames = frames(script.operation(1, "read", Value::Null));
+        frames.first_wrong.unwrap().remark
+    };
+
+    let expected =
+        "It led, but had only 1 of its 3 voters on its side, and n4 and n5 without a vote";
+    assert_eq!(remark(&[1, 4, 5]).as_deref(), Some(expected));
+    assert_eq!(remark(&[1, 2]), None);
+}
+
+#[test]
 fn a_crash_of_a_node_with_an_old_term_names_both_logs() {
     let mut script = Script::new(3);
     script.step("cut B").status(2, "follower", [1, 1, 13]);
@@ -91,8 +109,8 @@ fn a_crash_of_a_node_with_an_old_term_names_both_logs() {
     let frames = of(&script.run(), &crash);
     assert_eq!(marked(&frames), (2, Some("n2"), Some(Part::Process)));
 
-    let reason = frames.first_wrong.unwrap().reason.unwrap();
-    assert!(reason.ends_with("at 13 in term 1, and that of leader n1 at 5 in term 2"));
+    let remark = frames.first_wrong.unwrap().remark.unwrap();
+    assert!(remark.ends_with("at 13 in term 1, and that of leader n1 at 5 in term 2"));
 }
 
 #[test]

@@ -61,7 +61,12 @@ pub(super) fn first(
     } else {
         signs.extend(search.failure(detection));
     }
-    signs.into_iter().min_by_key(|sign| sign.frame)
+
+    let first = signs.into_iter().min_by_key(|sign| sign.frame)?;
+    Some(FirstWrong {
+        remark: search.remark(&first),
+        ..first
+    })
 }
 
 fn sign(frame: &Frame, node: Option<usize>, part: Part, reason: String) -> Option<FirstWrong> {
@@ -70,6 +75,7 @@ fn sign(frame: &Frame, node: Option<usize>, part: Part, reason: String) -> Optio
         node,
         part: Some(part),
         reason: Some(reason),
+        remark: None,
     })
 }
 
@@ -118,17 +124,31 @@ impl Search<'_> {
         let node = reply.as_ref().and_then(|reply| reply.node.as_deref());
         let node = node.or(detection.node_id.as_deref()).and_then(position);
 
+        let node = node.filter(|node| *node < frame.nodes.len());
+
         let part = match (&detection.kind, &detection.wrong) {
             (Kind::Invariant(name), _) => part_of(name),
             (Kind::OwnTest(_), _) | (_, None) => None,
             (_, Some(wrong)) if wrong.outcome == Outcome::Answered => Some(Part::Read),
             (_, Some(_)) => Some(Part::Write),
         };
+        let reason = match (&detection.kind, node, part) {
+            (Kind::Invariant(_), Some(node), Some(Part::Read)) => Some(format!(
+                "{} answered a read that it should not have answered",
+                self.names(&[node])
+            )),
+            (Kind::Invariant(_), Some(node), Some(part)) => Some(format!(
+                "{} broke an invariant about its {part}",
+                self.names(&[node])
+            )),
+            _ => None,
+        };
         Some(FirstWrong {
             frame: frame.number,
-            node: node.filter(|node| *node < frame.nodes.len()),
+            node,
             part,
-            reason: None,
+            reason,
+            remark: None,
         })
     }
 
@@ -198,7 +218,7 @@ impl Search<'_> {
         sign(frame, Some(leader), Part::Commit, reason)
     }
 
-    /// A node may print its stack for a long time before it ends. Its last status often shows what it was busy with.
+    /// A node may print its stack for a long time before it ends.
     fn crash(&self, detection: &Detection) -> Option<FirstWrong> {
         let node =
             position(detection.node_id.as_ref()?).filter(|it| *it < self.states.names.len())?;
@@ -206,24 +226,52 @@ impl Search<'_> {
         let logged_ns = lines::logged_ns(self.run, detection);
         let frame = self.frame_at(logged_ns.map_or(ended_ns, |at_ns| at_ns.min(ended_ns)))?;
 
-        let mut reason = format!("{} crashed", self.names(&[node]));
-        if let Some((_, own)) = self.states.statuses(node, frame.to_ns).last()
-            && let Some((leader, newer)) = self
-                .partners(node, frame)
-                .into_iter()
-                .find(|(_, it)| it.role.leads())
-            && own.term < newer.term
-        {
-            reason += &format!(
-                "; its log had ended at {} in term {}, and that of leader {} at {} in term {}",
+        sign(
+            frame,
+            Some(node),
+            Part::Process,
+            format!("{} crashed", self.names(&[node])),
+        )
+    }
+
+    /// Says that a node led without a majority of its voters, or that it crashed with a log from an old term.
+    fn remark(&self, wrong: &FirstWrong) -> Option<String> {
+        let node = wrong.node?;
+        let frame = self.frames.iter().find(|it| it.number == wrong.frame)?;
+        let (_, own) = self.states.statuses(node, frame.to_ns).last()?;
+        let partners = self.partners(node, frame);
+
+        if wrong.part == Some(Part::Process) {
+            let (leader, newer) = partners
+                .iter()
+                .find(|(_, it)| it.role.leads() && it.term > own.term)?;
+            return Some(format!(
+                "Its log had ended at {} in term {}, and that of leader {} at {} in term {}",
                 own.last,
                 own.term,
-                self.names(&[leader]),
+                self.names(&[*leader]),
                 newer.last,
                 newer.term
-            );
+            ));
         }
-        sign(frame, Some(node), Part::Process, reason)
+
+        let members = own.replica.as_ref()?.members.as_ref()?;
+        let votes = |node: &usize| members.voters.iter().any(|it| position(it) == Some(*node));
+        let reached = partners.iter().map(|(partner, _)| *partner).chain([node]);
+        let (voters, others): (Vec<_>, Vec<_>) = reached.partition(votes);
+        if !own.role.leads() || 2 * voters.len() > members.voters.len() {
+            return None;
+        }
+
+        let mut remark = format!(
+            "It led, but had only {} of its {} voters on its side",
+            voters.len(),
+            members.voters.len()
+        );
+        if !others.is_empty() {
+            remark += &format!(", and {} without a vote", self.names(&others));
+        }
+        Some(remark)
     }
 
     /// Returns the frame from which a cluster was stuck in the way in which Ordeal has waited longest for it.
