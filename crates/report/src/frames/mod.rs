@@ -37,10 +37,16 @@ struct Row<'a> {
     wrong: Option<&'a FirstWrong>,
     /// The part that turns wrong. Every summary shows it.
     watched: Option<Part>,
+    /// The key of the wrong read.
+    key: Option<&'a str>,
 }
 
 fn rows(frames: &Frames) -> Vec<Row<'_>> {
     let wrong = frames.first_wrong.as_ref();
+    let key = wrong.and_then(|wrong| {
+        let frame = frames.list.iter().find(|it| it.number == wrong.frame)?;
+        frame.nodes[wrong.node?].value(Part::Key)
+    });
     let mut known = BTreeMap::new();
 
     let mut rows = Vec::new();
@@ -59,6 +65,7 @@ fn rows(frames: &Frames) -> Vec<Row<'_>> {
             changed,
             wrong: wrong.filter(|wrong| wrong.frame == frame.number),
             watched: wrong.and_then(|wrong| wrong.part),
+            key,
         });
     }
     rows
@@ -77,7 +84,14 @@ impl Row<'_> {
     fn summary(&self, node: usize, form: Form) -> Vec<(Part, String)> {
         let state = &self.frame.nodes[node];
         let mut parts = vec![Part::Process, Part::Role, Part::Term, Part::Position];
-        parts.extend(self.watched.filter(|part| !parts.contains(part)));
+        parts.extend(self.watched.filter(|part| match part {
+            // Other writes, and reads of other keys, say nothing about the wrong reply.
+            Part::Write => self.is_wrong(node, *part),
+            Part::Read => {
+                state.value(Part::Key) == self.key && (form == Form::Long || self.wrong.is_some())
+            }
+            _ => !parts.contains(part),
+        }));
 
         // The last status of a node that does not answer is no longer its state.
         if ![Condition::Up, Condition::CutOff].contains(&state.condition) {

@@ -92,7 +92,7 @@ fn frame(frames: &Frames, row: &Row<'_>, traffic: Option<&Traffic>) -> Html {
             p.note {
                 "From " (moment(frame.from_ns)) " to " (moment(frame.to_ns)) "."
                 @if let Some(error) = &frame.error { " The step ended with: " (error) "." }
-                @if frame.nodes.iter().any(|node| node.is_stale) { " Values in italics are from before this step." }
+                @if (0..frame.nodes.len()).any(|node| frame.is_stale(node)) { " Values in italics are from before this step." }
             }
             div.state { (state(frames, row)) (links(frames, frame)) }
             @if let Some(traffic) = traffic {
@@ -109,7 +109,7 @@ fn value(row: &Row<'_>, node: usize, part: Part, words: &str) -> Html {
     html! {
         @if row.is_wrong(node, part) { mark.wrong { (words) } }
         @else if row.has_changed(node, part) { mark { (words) } }
-        @else { span.stale[row.frame.nodes[node].is_stale && part.is_of_status()] { (words) } }
+        @else { span.stale[row.frame.is_stale(node) && part.is_of_status()] { (words) } }
     }
 }
 
@@ -124,6 +124,7 @@ fn state(frames: &Frames, row: &Row<'_>) -> Html {
             table {
                 thead { tr { td {} @for name in &frames.nodes { th scope="col" { (name) } } } }
                 tbody {
+                    tr { th scope="row" { "last status" } @for node in nodes { td { (node.status_ns.map_or_default(moment)) } } }
                     @for part in parts {
                         tr {
                             th scope="row" { (part.word()) }

@@ -54,9 +54,8 @@ pub struct NodeFrame {
     pub condition: Condition,
     /// All that the node has reported last, and what clients got from it during the step.
     pub parts: BTreeMap<Part, String>,
-    /// True if the node's last status is older than the step.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_stale: bool,
+    /// Time of the node's last status.
+    pub status_ns: Option<u64>,
 }
 
 word_enum! {
@@ -141,6 +140,14 @@ impl NodeFrame {
             Part::Process => Some(self.condition.word()),
             _ => self.parts.get(&part).map(String::as_str),
         }
+    }
+}
+
+impl Frame {
+    /// Returns true if the last status of a node is older than the step.
+    pub fn is_stale(&self, node: usize) -> bool {
+        let status_ns = self.nodes[node].status_ns;
+        self.number > 0 && status_ns.is_some_and(|at_ns| at_ns < self.from_ns)
     }
 }
 

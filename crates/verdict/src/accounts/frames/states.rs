@@ -105,7 +105,7 @@ impl<'a> States<'a> {
             frame.nodes.push(NodeFrame {
                 condition: self.condition(node, frame),
                 parts: last.map_or_default(|(_, status)| self.parts(node, status)),
-                is_stale: last.is_some_and(|(at_ns, _)| *at_ns < frame.from_ns) && frame.number > 0,
+                status_ns: last.map(|(at_ns, _)| *at_ns),
             });
         }
     }

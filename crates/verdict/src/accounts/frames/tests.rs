@@ -47,7 +47,7 @@ fn each_step_before_the_failure_has_the_state_that_followed_it() {
         Some("write 1 (k): acknowledged")
     );
     assert_eq!(read.nodes[1].value(Part::Read), Some("no value"));
-    assert!(read.nodes[0].is_stale && !write.nodes[0].is_stale);
+    assert!(read.is_stale(0) && !write.is_stale(0));
 }
 
 #[test]
