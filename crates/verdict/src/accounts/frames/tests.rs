@@ -95,7 +95,7 @@ fn a_leader_without_a_majority_of_its_voters_is_pointed_out() {
 }
 
 #[test]
-fn a_crash_of_a_node_with_an_old_term_names_both_logs() {
+fn a_crash_of_a_node_with_a_long_log_names_both_logs() {
     let mut script = Script::new(3);
     script.step("cut B").status(2, "follower", [1, 1, 13]);
     script.step("heal").status(1, "leader", [2, 5, 5]);
@@ -110,7 +110,7 @@ fn a_crash_of_a_node_with_an_old_term_names_both_logs() {
     assert_eq!(marked(&frames), (2, Some("n2"), Some(Part::Process)));
 
     let remark = frames.first_wrong.unwrap().remark.unwrap();
-    assert!(remark.ends_with("at 13 in term 1, and that of leader n1 at 5 in term 2"));
+    assert!(remark.ends_with("at 13, beyond that of leader n1 at 5"));
 }
 
 #[test]

@@ -234,7 +234,7 @@ impl Search<'_> {
         )
     }
 
-    /// Says that a node led without a majority of its voters, or that it crashed with a log from an old term.
+    /// Says that a node led without a majority of its voters, or that it failed with a longer log than its leader.
     fn remark(&self, wrong: &FirstWrong) -> Option<String> {
         let node = wrong.node?;
         let frame = self.frames.iter().find(|it| it.number == wrong.frame)?;
@@ -242,16 +242,14 @@ impl Search<'_> {
         let partners = self.partners(node, frame);
 
         if wrong.part == Some(Part::Process) {
-            let (leader, newer) = partners
+            let (leader, shorter) = partners
                 .iter()
-                .find(|(_, it)| it.role.leads() && it.term > own.term)?;
+                .find(|(_, it)| it.role.leads() && it.last < own.last)?;
             return Some(format!(
-                "Its log had ended at {} in term {}, and that of leader {} at {} in term {}",
+                "Its log had ended at {}, beyond that of leader {} at {}",
                 own.last,
-                own.term,
                 self.names(&[*leader]),
-                newer.last,
-                newer.term
+                shorter.last
             ));
         }
 
