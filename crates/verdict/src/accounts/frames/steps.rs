@@ -21,6 +21,8 @@ const AT_ONCE_NS: u64 = 50_000_000;
 const LEAD_IN_NS: u64 = 200_000_000;
 /// Longest time for which the last frame goes on after the failure.
 const AFTERMATH_NS: u64 = 200_000_000;
+/// Time within which the end of a crashed process is recorded.
+const RECORDED_WITHIN_NS: u64 = 1_000_000;
 
 /// Returns frames without states. The run's last record has the time `end_ns`.
 pub(super) fn before(run: &Run, detection: &Detection, end_ns: u64) -> Frames {
@@ -41,7 +43,7 @@ pub(super) fn before(run: &Run, detection: &Detection, end_ns: u64) -> Frames {
     let next = list.iter().find(|frame| frame.from_ns > failed_ns);
     let mut to_ns = match next.filter(|next| next.number > 0 || next.is_repair) {
         Some(next) => next.from_ns.min(failed_ns + AFTERMATH_NS),
-        None => failed_ns.saturating_add(1),
+        None => failed_ns.saturating_add(RECORDED_WITHIN_NS),
     };
 
     list.retain(|frame| frame.from_ns <= failed_ns);
