@@ -70,7 +70,9 @@ pub fn wrapped(line: &str, width: usize) -> String {
             let end = fitting.rfind(gap)? + 1;
             (end > limit / 3).then_some(end)
         });
-        let Some(end) = clause_end.or(fitting.rfind(' ')).or(rest.find(' ')) else {
+        let mut spaces = fitting.rmatch_indices(' ').map(|(at, _)| at);
+        let word_end = spaces.find(|at| !begins_with_unit(&rest[at + 1..]));
+        let Some(end) = clause_end.or(word_end).or(rest.find(' ')) else {
             break;
         };
 
@@ -79,6 +81,12 @@ pub fn wrapped(line: &str, width: usize) -> String {
         room = width - indent.len();
     }
     lines + rest
+}
+
+/// A unit stays in the line of its number.
+fn begins_with_unit(text: &str) -> bool {
+    let word = text.split([' ', ',', ';', ':', '.', ')']).next();
+    matches!(word, Some("s" | "ms" | "%"))
 }
 
 /// Prints one line on standard error.
@@ -158,4 +166,12 @@ fn a_word_that_is_wider_than_the_screen_stays_whole() {
     let lines = wrapped("see results/latest/report.html for more", 12);
     assert_eq!(lines, "see\n    results/latest/report.html\n    for more");
     assert_eq!(wrapped("  a b", 1), "  a\nb");
+}
+
+#[test]
+fn a_unit_stays_with_its_number() {
+    assert_eq!(
+        wrapped("it began at 5.7 s, here", 16),
+        "it began at\n    5.7 s, here"
+    );
 }

@@ -8,6 +8,7 @@ use sandbox_types::disk::LOST_PAGE;
 
 use crate::account::{core, request_words, words};
 use crate::crash_state::{self, Coverage, FailedCopy};
+use crate::document::{Block, Mark, Table};
 use crate::sections::labels;
 use crate::{Run, document, frames, sequence, stacks};
 use console::exit::RunVerdict;
@@ -37,6 +38,8 @@ const LINE: usize = 95;
 /// Number of frames that it gets in any case, and of its operations beside them.
 const FEWEST_FRAMES: usize = 4;
 const OPERATIONS_BESIDE_FRAMES: usize = 3;
+/// Number of calls before a crash that a screen shows, unless the crash has harmed an earlier call.
+const CALLS_ON_SCREEN: usize = 6;
 /// Labels of the lines that users copy. A line break would split their command or path.
 const TO_COPY: [&str; 4] = ["report:", "shrink:", "repeat:", "replay:"];
 
@@ -46,6 +49,12 @@ pub fn print(run: &Run, folder: &Path) {
         out: &mut std::io::stdout().lock(),
         width: screen_width(std::io::stdout()),
     };
+
+    // A short path fits on a screen, but a log may be read in another directory.
+    let here = std::env::current_dir().ok().filter(|_| out.width.is_some());
+    let below = here.and_then(|here| folder.strip_prefix(here).ok());
+    let folder = below.filter(|it| it != &Path::new("")).unwrap_or(folder);
+
     // Printing fails if the reader has closed the pipe. The verdict is also in its file and in the
     // exit code.
     let _ = write_verdict(run, folder, &mut out);
@@ -226,7 +235,7 @@ fn write_checks(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::io::Resu
                         lines.extend(of_copy_in_short(copy, folder))
                     }
                     Some(files) => lines.extend(of_copy_with_like_cause(copy, &files, folder)),
-                    None => lines.extend(of_copy(copy, position == 0, folder)),
+                    None => lines.extend(of_copy(copy, position == 0, folder, out)),
                 }
                 copies.push(copy);
                 continue;
@@ -315,10 +324,20 @@ fn heading(run: &Run, verdict: &CheckVerdict, shown: Option<&Detection>) -> (Str
 }
 
 /// Returns the lines of a failed crash state. The first failure of a check has its heading beside the check's name.
-fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path) -> Vec<String> {
+fn of_copy(copy: FailedCopy<'_>, is_first: bool, folder: &Path, out: &Screen<'_>) -> Vec<String> {
     let mut lines = Vec::from(crash_state::terminal::facts(copy));
     lines.extend(document::lines(&crash_state::difference(copy.state)));
-    lines.extend(document::lines(&[crash_state::calls(copy.state)]));
+
+    let mut calls = crash_state::calls(copy.state);
+    if let (Block::Table(Table { rows, .. }), Some(_)) = (&mut calls, out.width) {
+        let unharmed = rows
+            .iter()
+            .take_while(|(mark, _)| *mark == Mark::Plain)
+            .count();
+        rows.drain(..unharmed.min(rows.len().saturating_sub(CALLS_ON_SCREEN)));
+    }
+    lines.extend(document::lines(&[calls]));
+
     let command = crash_state::replay_command(copy.state, folder);
     lines.extend(command.map(|command| format!("replay: {command}")));
     if is_first {

@@ -225,11 +225,14 @@ pub fn prepare(
         },
         shim,
     };
-    say(&format!(
-        "the program {} is prepared, after {:.1} s",
-        name.display(),
-        began.elapsed().as_secs_f64()
-    ));
+    // Only a wait that the user has noticed needs a line.
+    let took_s = began.elapsed().as_secs_f64();
+    if took_s >= 1.0 {
+        let name = name.display();
+        say(&format!(
+            "the program {name} is prepared, after {took_s:.1} s"
+        ));
+    }
     Ok(binaries)
 }
 

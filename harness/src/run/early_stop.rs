@@ -39,11 +39,14 @@ pub(super) async fn at_new_failure(
             .or_else(|| crash(plan, cluster, stop))
             .or_else(|| assertion(cluster, stop));
         if let Some(failure) = failure {
-            // The signal to stop would heal the faults.
+            let text = format!("{failure}; the run ends here");
             if stop.shell.is_some() {
+                // The signal to stop would heal the faults.
                 cluster.begin_hold();
+                progress.line(&text);
+            } else {
+                progress.line_for_now(&text);
             }
-            progress.line(&format!("{failure}; the run ends here"));
             stop.sender.send_replace(true);
             return;
         }

@@ -242,7 +242,7 @@ fn run_in_sandbox(
         runtime.shutdown_background();
         return Err(error);
     }
-    progress.say("checking");
+    progress.say_for_now("checking");
     // Keep the runtime until the run is judged, because it handles interrupts.
     let verdict = verdict::checks::judge_folder(folder, verdict::checks::USUAL_BUDGET)
         .inspect(|judged| copies::backups::discard(folder, &judged.file))

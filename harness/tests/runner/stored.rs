@@ -65,7 +65,9 @@ pub(crate) fn stored(directory: &Path, name: &str, flags: &str) -> Outcome {
         );
     }
 
-    let text = format!("{}[exit code {}]\n", checked.said, checked.code);
+    // The verdict offers commands that begin with the path of this build.
+    let said = checked.said.replace(HARNESS, "ordeal");
+    let text = format!("{said}[exit code {}]\n", checked.code);
     golden(&format!("{STORE}/{name}.txt"), &text);
     checked
 }

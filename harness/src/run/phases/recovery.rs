@@ -100,7 +100,7 @@ pub(in crate::run) async fn run(
     let cluster = testbed.cluster;
     ask_afresh(cluster).await;
     let text = "faults and clients have stopped; waiting for the cluster to recover";
-    testbed.progress.say(text);
+    testbed.progress.say_for_now(text);
 
     let began = Instant::now();
     let mut wrote_again = None;

@@ -131,7 +131,7 @@ impl Failures {
         let state = &suspect.state;
         if self.triage.begin_search(signature, state) && job.after_error.is_none() {
             let progress = worker.examination.test.testbed.progress;
-            progress.say(&format!(
+            progress.say_for_now(&format!(
                 "found a failure after {state}; searching for the cause"
             ));
         }

@@ -149,6 +149,26 @@ impl Progress {
         self.send(message);
     }
 
+    /// Does the same as [`Progress::say`], but on a terminal the next text replaces the line, to leave room for the verdict.
+    pub fn say_for_now(&self, text: &str) {
+        if self.style == Style::Quiet {
+            return self.say(text);
+        }
+        self.line_for_now(text);
+    }
+
+    /// Does that even in a quiet run.
+    pub fn line_for_now(&self, text: &str) {
+        if !self.terminal {
+            return self.line(text);
+        }
+        let mut shown = lock(&self.shown);
+        let _ = write!(std::io::stderr(), "{}", away(&mut shown));
+        stdout::status(text);
+        drop(shown);
+        self.send(json!({"type": "said", "text": text}));
+    }
+
     /// Shows a snapshot of the run.
     pub fn moment(&self, moment: &ProgressSnapshot) {
         let mut message = serde_json::to_value(moment).unwrap_or_default();
@@ -209,6 +229,7 @@ impl Progress {
 
     /// Sends the verdict to programs and to the live page. People read it on standard output.
     pub fn verdict(&self, verdict: &Value) {
+        stdout::erase_status();
         let mut message = verdict.clone();
         message["type"] = json!("verdict");
         if self.style == Style::JsonLines {
@@ -254,8 +275,9 @@ pub fn folder(output: &str) -> Option<PathBuf> {
 }
 
 /// Returns the escape codes that erase the dashboard: move up to its first
-/// line, then clear all below.
+/// line, then clear all below. It erases a status line itself.
 fn away(shown: &mut OnScreen) -> String {
+    stdout::erase_status();
     match std::mem::take(&mut shown.lines) {
         0 => String::new(),
         lines => format!("\x1b[{lines}A\r\x1b[J"),

@@ -77,7 +77,7 @@ impl Examination<'_> {
         }
         if self.triage.begin_search(&signature, &trial.state) {
             let progress = self.bench.copies.first.progress;
-            progress.say(&format!(
+            progress.say_for_now(&format!(
                 "found a failure after {}; searching for the cause",
                 trial.state
             ));
