@@ -77,14 +77,15 @@ pub fn short_jobs() -> usize {
 }
 
 /// Returns how many runs this machine can do at a time, if they are like the runs that have had this usage together.
-/// Until a run has been measured, that is one for each core.
-pub fn fitting_jobs(usage: &Usage) -> usize {
+/// Until a run has been measured, that is one for each core. `round` makes a whole number of the runs that the CPUs carry.
+pub fn fitting_jobs(usage: &Usage, round: fn(f64) -> f64) -> usize {
     if usage.cpu_time.is_zero() {
         return jobs(|cores| cores, 2 << 30);
     }
 
     let used = usage.cpu_time.div_duration_f64(usage.time);
-    let by_cpu = |cores| ((cores as f64 * CPU_SHARE / used) as usize).min(MOST_PER_CORE * cores);
+    let by_cpu =
+        |cores| (round(cores as f64 * CPU_SHARE / used) as usize).min(MOST_PER_CORE * cores);
     jobs(by_cpu, 2 * usage.memory.max(1))
 }
 

@@ -106,7 +106,14 @@ impl Slot {
     pub fn has_room_for(&self, stimulus: &Stimulus) -> bool {
         let running = self.running.len();
         let is_known = stimulus.plays_sequences() || !self.usage.cpu_time.is_zero();
-        let fits = is_known && !self.is_crowded && running < fitting_jobs(&self.usage);
+
+        // A cluster without load needs the CPUs mostly for its start, and a delay there costs no verdict.
+        let round = if stimulus.plays_sequences() {
+            f64::ceil
+        } else {
+            f64::floor
+        };
+        let fits = is_known && !self.is_crowded && running < fitting_jobs(&self.usage, round);
 
         running == 0 || fits || self.has_lull() && running < short_jobs()
     }

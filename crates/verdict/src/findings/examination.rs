@@ -40,7 +40,8 @@
 //! | `alone`: no other run on the machine | on an idle machine |
 //!
 //! An experiment is skipped if an earlier one answers it. `ext4` is skipped once `killed-process` or `no-crash` has
-//! failed, `no-crash` once `killed-process` has passed, and all three once `no-faults` has failed.
+//! failed, `no-crash` once `killed-process` has passed, and all three once `no-faults` has failed. A failure that
+//! comes during a sequence gets no `no-faults`, because the reductions have tried that sequence without each fault.
 //!
 //! An experiment that fails clears its suspects, which then leave the card and the report. "Failed in … tries, but in 0
 //! of … tries" rests on Fisher's exact test. Later nights add the experiments for "Needs", if the plan fails in at
@@ -54,7 +55,7 @@ use serde::{Deserialize, Serialize};
 use crate::failures::Failure;
 use crate::findings::control::{Claim, Control};
 use crate::findings::experiment::{
-    self, Answer, CONTROL_TRIES, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
+    self, Answer, CONVINCING, Case, Experiment, MOST_TRIES, Question, ROUND,
 };
 use crate::findings::guesses;
 use crate::findings::inquiry::Inquiry;
@@ -265,35 +266,23 @@ impl Examination {
 
     /// Returns how many runs of an open experiment are worth doing at the same time.
     pub fn runs_at_once(&self, experiment: &Experiment) -> u32 {
-        let tries = experiment.case.rate.tries;
-        let plays_sequences = self
-            .smallest()
-            .is_some_and(|case| case.plan.stimulus.plays_sequences());
+        let Question::Reduce(reduction) = &experiment.question else {
+            return experiment.wanted();
+        };
 
-        match &experiment.question {
-            // The first reduction that succeeds makes the runs of the others useless, so each gets only one look until then.
-            Question::Reduce(reduction) => {
-                let rates =
-                    Vec::from_iter(self.open.iter().map(|open| (open.number, open.case.rate)));
-                let waits = match rates.iter().find(|(_, rate)| rate.failed > 0) {
-                    Some((favourite, _)) => *favourite != experiment.number,
-                    None => {
-                        rates.len() > 1
-                            && rates.iter().any(|(_, rate)| rate.tries == 0)
-                            && self.prospect(reduction) == Prospect::Untried
-                    }
-                };
-                if waits {
-                    u32::from(tries == 0)
-                } else {
-                    experiment.wanted()
-                }
+        // The first reduction that succeeds makes the runs of the others useless, so each gets only one look until then.
+        let waits = match self.open.iter().find(|open| open.case.rate.failed > 0) {
+            Some(favourite) => favourite.number != experiment.number,
+            None => {
+                self.open.len() > 1
+                    && self.open.iter().any(|open| open.case.rate.tries == 0)
+                    && self.prospect(reduction) == Prospect::Untried
             }
-            // A sequence whose steps are all needed hardly ever fails this control.
-            Question::Control(Control::NoFaults) if plays_sequences => experiment
-                .wanted()
-                .max(CONTROL_TRIES[0].saturating_sub(tries)),
-            _ => experiment.wanted(),
+        };
+        if waits {
+            u32::from(experiment.case.rate.tries == 0)
+        } else {
+            experiment.wanted()
         }
     }
 
@@ -651,10 +640,11 @@ impl Examination {
         };
 
         let Rate { failed, tries } = best.case.rate;
-        if failed >= CONVINCING && tries >= ROUND || failed > 0 && is_last_chance {
+        let is_sure = failed == tries && best.case.plan.stimulus.plays_sequences();
+        if failed >= CONVINCING && (tries >= ROUND || is_sure) || failed > 0 && is_last_chance {
             self.settle_on(best.case.clone());
             self.is_measured = experiment::is_measured(best.case.rate)
-                && best.case.without_late_repairs() == best.case.plan;
+                && best.case.to_measure().plan == best.case.plan;
             self.originals = vec![best];
         }
     }
@@ -669,6 +659,18 @@ impl Examination {
         } else {
             before * 2.0 / 3.0
         };
+
+        // The first two failures may have been luck, and each reduction has then had too few tries.
+        if case.rate.share() < least
+            && self.measured.tries < ROUND
+            && case.plan.stimulus.plays_sequences()
+        {
+            self.rejected.clear();
+            if !std::mem::take(&mut self.accepted).is_empty() {
+                self.cases.truncate(1);
+                return self.ask(Question::Measure, self.cases[0].clone(), self.measured);
+            }
+        }
 
         if self.accepted.is_empty() || case.rate.share() >= least {
             // The confirmation ran the same plan, and its failures stay true.
@@ -754,11 +756,7 @@ impl Examination {
                 );
             }
         } else if !self.is_measured {
-            self.ask(
-                Question::Measure,
-                smallest.without_late_repairs().into(),
-                self.measured,
-            );
+            self.ask(Question::Measure, smallest.to_measure(), self.measured);
         } else if self.claims.is_none() && smallest.failure.is_some() {
             self.claims = Some(Vec::new());
             for control in Control::ALL {
@@ -786,6 +784,10 @@ impl Examination {
 
     /// Opens a control of the smallest plan, if it applies.
     fn ask_control(&mut self, control: Control, least_tries: u32) -> Option<()> {
+        if control == Control::NoFaults && self.fails_without_workload() {
+            return None;
+        }
+
         let smallest = self.cases.last()?;
         let circumstances = &smallest.failure.as_ref()?.circumstances;
         let mut stimulus = control.stimulus(&smallest.plan, circumstances, self.freedom()?)?;
@@ -866,16 +868,37 @@ impl Examination {
             }));
         }
 
-        // A control asks that question.
-        all.retain(|reduction| self.claims.is_some() || *reduction != Reduction::NoFaults);
+        // A control asks that question, if it applies.
+        all.retain(|reduction| {
+            *reduction != Reduction::NoFaults
+                || self.claims.is_some() && !self.fails_without_workload()
+        });
         all.sort_by_cached_key(|reduction| self.prospect(reduction));
 
         let mut next = Vec::from_iter(all.into_iter().filter_map(with_plan).take(SIDE_BY_SIDE));
-        match next.first().map(|(reduction, _)| self.prospect(reduction)) {
-            Some(Prospect::Failed) => next.truncate(1),
-            best => next.retain(|(reduction, _)| Some(self.prospect(reduction)) == best),
+        let best = next.first().map(|(reduction, _)| self.prospect(reduction));
+        next.retain(|(reduction, _)| Some(self.prospect(reduction)) == best);
+
+        // Steps that were idle one by one are mostly idle together too.
+        if best == Some(Prospect::Failed) {
+            let each = next.iter().map(|(reduction, _)| reduction.clone());
+            let together = each.reduce(|both, further| both.and(&further).unwrap_or(both));
+
+            next.truncate(1);
+            if let Some(untried) = together.filter(|together| !self.rejected.contains(together)) {
+                next = Vec::from_iter(with_plan(untried));
+            }
         }
         next
+    }
+
+    /// Returns true if the smallest plan fails during a sequence. A run without faults has a workload in place of the steps,
+    /// so it would be another test.
+    fn fails_without_workload(&self) -> bool {
+        let failure = self.smallest().and_then(|case| case.failure.as_ref());
+        failure
+            .and_then(reduction::played_at)
+            .is_some_and(|played| played.was_playing)
     }
 
     /// A step that was needed in a longer sequence is probably still needed, and an idle step is probably still idle.

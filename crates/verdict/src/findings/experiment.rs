@@ -23,7 +23,7 @@ pub const CONVINCING: u32 = 2;
 /// A reduction gets as many runs as would give this many failures at the rate so far.
 const EXPECTED_FAILURES: f64 = 3.4;
 /// Fewest and most valid runs of a control.
-pub const CONTROL_TRIES: [u32; 2] = [4, 20];
+const CONTROL_TRIES: [u32; 2] = [4, 20];
 /// A control aims below the chance that a claim needs, because a finding has several controls.
 const CONTROL_CHANCE: f64 = 0.01;
 /// Number of runs without a verdict after which an experiment or a night's repeats give up.
@@ -69,15 +69,22 @@ pub enum Answer<'a> {
 }
 
 impl Case {
-    /// Returns its plan without the repairs at the end of a sequence that came only after its failure.
-    pub(super) fn without_late_repairs(&self) -> Plan {
+    /// Returns the case that measures its rate. Repairs that came only after the failure are left to the sequence's end.
+    pub(super) fn to_measure(&self) -> Case {
         let played = self.failure.as_ref().and_then(reduction::played_at);
+        let stimulus = reduction::with_steps(&self.plan.stimulus, |sequence| {
+            let played = played.filter(|played| played.steps == *sequence)?;
+            Some(sequence.without_last_repairs(played.later_steps))
+        });
+        if stimulus == self.plan.stimulus {
+            return self.plan.clone().into();
+        }
 
-        self.plan
-            .with(reduction::with_steps(&self.plan.stimulus, |sequence| {
-                let played = played.filter(|played| played.steps == *sequence)?;
-                Some(sequence.without_last_repairs(played.later_steps))
-            }))
+        // Ordeal still makes those repairs, so the runs so far count.
+        Case {
+            plan: self.plan.with(stimulus),
+            ..self.clone()
+        }
     }
 
     /// Counts a run.

@@ -130,6 +130,18 @@ impl Reduction {
         }
     }
 
+    /// Returns a reduction that makes a further change of steps too. `None` if that change no longer applies.
+    pub(super) fn and(&self, further: &Reduction) -> Option<Reduction> {
+        let (Reduction::Steps(whole, first), Reduction::Steps(_, second)) = (self, further) else {
+            return None;
+        };
+
+        let mut all = first.sequence.smaller().into_iter();
+        let mut both = all.find(|smaller| smaller.change == second.change)?;
+        both.change = format!("{}, {}", first.change, second.change);
+        Some(Reduction::Steps(whole.clone(), both))
+    }
+
     /// Returns true if the reduction matters less than the controls, and so waits for them.
     pub fn is_detail(&self) -> bool {
         !self.selects_faults()

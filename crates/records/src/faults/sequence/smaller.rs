@@ -29,26 +29,10 @@ impl Sequence {
         let mut steps = Vec::from_iter(self.steps.iter().enumerate().rev());
         steps.sort_by_key(|(_, step)| !step.waits_for_message());
         for (position, step) in steps {
-            let mut sequence = self.clone();
-            sequence.steps.remove(position);
             all.push(Smaller {
                 change: format!("without {step}"),
-                sequence,
+                sequence: self.without(position),
             });
-        }
-
-        // A step and its undo often matter only together, such as a crash and the start.
-        for (position, step) in self.steps.iter().enumerate() {
-            let mut later = self.steps[position + 1..].iter();
-            if let Some(distance) = later.position(|later| later.undoes(step)) {
-                let mut sequence = self.clone();
-                let undo = sequence.steps.remove(position + 1 + distance);
-                sequence.steps.remove(position);
-                all.push(Smaller {
-                    change: format!("without {step} and {undo}"),
-                    sequence,
-                });
-            }
         }
 
         // A last repair goes with its fault. To drop only the repair gains nothing, because Ordeal then makes it at the end.
@@ -69,6 +53,22 @@ impl Sequence {
             }
         }
         all
+    }
+
+    /// Returns the sequence without a step, and without the step's repair if that is then left with nothing to repair.
+    fn without(&self, position: usize) -> Sequence {
+        let mut steps = self.steps.clone();
+        let dropped = steps.remove(position);
+
+        if let Some(repair) = (position..steps.len()).find(|later| steps[*later].undoes(&dropped)) {
+            let before = Sequence {
+                steps: steps[..repair].into(),
+            };
+            if !before.ending().iter().any(|owed| owed.undoes(&dropped)) {
+                steps.remove(repair);
+            }
+        }
+        Sequence { steps }
     }
 
     /// Returns a long sequence without each of its halves, and then without each of its quarters.

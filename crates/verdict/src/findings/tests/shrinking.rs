@@ -191,6 +191,6 @@ fn six_steps_shrink_in_a_few_rounds_and_keep_a_repair_only_if_it_came_before_the
 
         assert_eq!(result[0].to_string(), needed);
         assert!(examination.needs_every_step());
-        assert!(rounds <= 14 && runs <= 45, "{rounds} rounds, {runs} runs");
+        assert!(rounds <= 10 && runs <= 32, "{rounds} rounds, {runs} runs");
     }
 }
