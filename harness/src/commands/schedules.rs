@@ -29,7 +29,7 @@ use verdict::keep::Keep;
 /// Exit code 66 if the directory has no schedule. If files have mistakes, prints them all, and has the code of the first.
 pub fn read(
     directory: &Path,
-    jobs_of: impl Fn(&ScheduleFile) -> Result<Vec<Job>, Error>,
+    mut jobs_of: impl FnMut(&ScheduleFile) -> Result<Vec<Job>, Error>,
 ) -> Result<Vec<Job>, Error> {
     let place = directory.display();
     let missing = |problem| Error::new(exit::MISSING, format!("{place}: {problem}"));
@@ -46,7 +46,7 @@ pub fn read(
         .iter()
         .filter(|path| path.is_dir() || name_of(path).ends_with(".toml"))
     {
-        match plan_file(path, &jobs_of) {
+        match plan_file(path, &mut jobs_of) {
             Ok(planned) => jobs.extend(planned),
             Err(error) => {
                 let place = path.display().to_string();
@@ -60,7 +60,7 @@ pub fn read(
     // A suite that passes without one of its tests would hide a regression, so nothing runs.
     if let [code, ..] = mistakes[..] {
         let files = counted(mistakes.len(), "file");
-        let text = format!("no run has begun: correct or remove {files} in {place}");
+        let text = format!("no run has begun, because {files} in {place} cannot run");
         return Err(Error::new(code, text));
     }
     if jobs.is_empty() {
@@ -73,7 +73,7 @@ pub fn read(
 
 fn plan_file(
     path: &Path,
-    jobs_of: impl Fn(&ScheduleFile) -> Result<Vec<Job>, Error>,
+    jobs_of: impl FnOnce(&ScheduleFile) -> Result<Vec<Job>, Error>,
 ) -> Result<Vec<Job>, Error> {
     let file = (!path.is_dir()).then(|| ScheduleFile::read(path));
     if let Some(file) = file.transpose()?.filter(|file| !file.is_other_file) {

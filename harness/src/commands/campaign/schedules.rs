@@ -1,5 +1,6 @@
 //! The runs of the schedules with which a campaign begins.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::path::Path;
 
@@ -25,6 +26,7 @@ pub fn plan(args: &CampaignArgs, campaign: &CampaignFile, out: &Path) -> Result<
         return Ok(Vec::new());
     };
 
+    let mut seeds = BTreeSet::new();
     schedules::read(directory, |file| {
         // A file for another system is never skipped, because the campaign may only have another name for that system.
         let mut systems = Vec::from_iter(&campaign.systems);
@@ -44,10 +46,10 @@ pub fn plan(args: &CampaignArgs, campaign: &CampaignFile, out: &Path) -> Result<
             flags.keep = Some(args.keep);
             flags.labels.given.extend(args.labels.given.clone());
 
-            // A finding knows its schedule by the seed.
-            flags.seed.get_or_insert(
-                crc32c::crc32c(file.path.file_name().unwrap_or_default().as_encoded_bytes()).into(),
-            );
+            // A finding knows its schedule by the seed, so that must stay the same over nights, and differ between files.
+            let name = file.path.file_name().unwrap_or_default();
+            let own_seed = flags.seed.filter(|seed| seeds.insert((*system, *seed)));
+            flags.seed = own_seed.or(Some(crc32c::crc32c(name.as_encoded_bytes()).into()));
 
             let suffix = match systems[..] {
                 [_] => String::new(),
