@@ -86,10 +86,8 @@ impl Row<'_> {
         let mut parts = vec![Part::Process, Part::Role, Part::Term, Part::Position];
         parts.extend(self.watched.filter(|part| match part {
             // Other writes, and reads of other keys, say nothing about the wrong reply.
-            Part::Write => self.is_wrong(node, *part),
-            Part::Read => {
-                state.value(Part::Key) == self.key && (form == Form::Long || self.wrong.is_some())
-            }
+            Part::Read if form == Form::Long => state.value(Part::Key) == self.key,
+            Part::Read | Part::Write => self.is_wrong(node, *part),
             _ => !parts.contains(part),
         }));
 
