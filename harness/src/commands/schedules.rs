@@ -129,8 +129,8 @@ pub fn missed(job: &Job, reason: &str) -> Record {
 /// A flag or a file has a mistake, a run cannot start, or results cannot be written.
 pub fn run(directory: &Path, flags: &RunArgs, words: &[OsString]) -> Result<RunVerdict, Error> {
     let began = Instant::now();
-    if flags.repeat > 1 || flags.live.is_some() {
-        let text = "--repeat and --live are for a single schedule: drop the flag, or name one file of the directory";
+    if flags.repeat > 1 || flags.live.is_some() || flags.shell_on_failure.is_some() {
+        let text = "--repeat, --live and --shell-on-failure are for a single schedule: drop the flag, or name one file of the directory";
         return Err(Error::new(exit::USAGE, text));
     }
 

@@ -35,7 +35,6 @@ pub(super) fn check(options: &RunOptions, given: &Given, in_all_modes: bool) -> 
     };
     let replayed = options.command.replay.as_deref();
     let finding = replayed.map(directory::read).transpose()?.flatten();
-    let schedule = options.command.schedule.as_ref();
 
     let problem = if options.swarm.is_some() {
         "needs a single run, but --nemesis swarm does many: use it with the --replay of a failed run"
@@ -45,8 +44,6 @@ pub(super) fn check(options: &RunOptions, given: &Given, in_all_modes: bool) -> 
         "needs a single run: drop --repeat"
     } else if finding.is_some() && !given.has("repeat") {
         "needs a single run, but a finding is replayed several times: add --repeat 1"
-    } else if schedule.is_some_and(|schedule| schedule.is_dir()) {
-        "needs a single run: give --schedule one file"
     } else if matches!(shell, Shell::Interactive) && !std::io::stdin().is_terminal() {
         "needs a terminal: without one, give it a command, as in --shell-on-failure='ls -l $N1_DATA'"
     } else {
