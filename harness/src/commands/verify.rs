@@ -189,14 +189,15 @@ fn is_gone_on_saved_state(
 
     // The finding's plan may be smaller than that of the run which has left the state.
     let stimulus = load::plan(&state.records())?.stimulus;
-    let (Ok(mut options), Ok(())) = (
+    let (Ok(mut on_state), Ok(())) = (
         series::options_for(&stimulus, options),
         state_files::check(state.directory()),
     ) else {
         return Ok(false);
     };
-    options.failed_state = Some(state.clone());
-    Ok(on_saved_state(&state, Some(finding), &options, ci)? == RunVerdict::Valid)
+    on_state.failed_state = Some(state.clone());
+    on_state.plan.origin.command = options.plan.origin.command.clone();
+    Ok(on_saved_state(&state, Some(finding), &on_state, ci)? == RunVerdict::Valid)
 }
 
 fn print(
