@@ -45,7 +45,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         pattern: r"no entry was rolled back",
-        places: TERMINAL,
+        places: PAGE,
         is_true: nothing_was_rolled_back,
     },
     Kind {
