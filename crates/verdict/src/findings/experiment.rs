@@ -191,9 +191,11 @@ impl Experiment {
                 let left = tries_for(EXPECTED_FAILURES).saturating_sub(tries);
                 if left < missing {
                     0
-                } else {
-                    // After so many passes, too few tries are left for the missing failures.
+                } else if self.case.plan.stimulus.plays_sequences() {
+                    // Other reductions wait for the machine, and this many passes would already answer the question.
                     (left - missing + 1).min(tries_for(missing.into()))
+                } else {
+                    left.min(tries_for(missing.into()))
                 }
             }
             Question::Cause(trial) => {
