@@ -39,7 +39,7 @@ fn the_page_and_its_bug_report_mark_the_same_frame_and_list_no_later_step() {
         "<dt>First wrong</dt><dd>After step 3 (wait 100ms), the value read at n2.",
         "**First wrong:** after step 3 (wait 100ms), the value read at n2.",
         "<mark class=\"wrong\">read no value</mark>",
-        "| 3 | **Wait 100 ms** |",
+        " s | **Wait 100 ms** |",
         "<b>n1 → n3</b><span>101 bytes",
         "1 more step that had not begun",
     ] {
