@@ -49,9 +49,7 @@ pub fn read(
         match plan_file(path, &mut jobs_of) {
             Ok(planned) => jobs.extend(planned),
             Err(error) => {
-                let place = path.display().to_string();
-                let problem = error.message.trim_start_matches(&format!("{place}: "));
-                stdout::complain(&format!("{place}: {problem}"));
+                stdout::complain(&format!("{} cannot run: {}", name_of(path), error.message));
                 mistakes.push(error.code);
             }
         }

@@ -24,6 +24,10 @@ use crate::format::Header;
 use crate::run::injection::Injection;
 use crate::series::campaign::{Description, FINDING};
 
+/// Experiments on sequences have numbers above this one. Earlier releases made those experiments in another order, so the
+/// numbers in their journals must name none of today's.
+pub const NUMBERS_OF_SEQUENCES: u32 = 1_000_000;
+
 /// Converts the content of one kind of file. The path is the directory of the file, whose other files may complete it.
 type Step = fn(&mut Value, &Path) -> Result<()>;
 

@@ -62,6 +62,7 @@ use crate::findings::inquiry::Inquiry;
 use crate::findings::originals;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
+use records::migrate::NUMBERS_OF_SEQUENCES;
 use records::plan::{Plan, Stimulus};
 use records::series::record::{Freedom, Reproducer};
 use stdx::clock::whole_seconds;
@@ -88,9 +89,6 @@ const ENOUGH_FOR_CONTROLS: f64 = 0.5;
 
 /// Most reductions of sequences that are open at once.
 const SIDE_BY_SIDE: usize = 8;
-/// Experiments on sequences have numbers above this one. Earlier releases made those experiments in another order, so
-/// the numbers in their journals must name none of today's.
-const NUMBERS_OF_SEQUENCES: u32 = 1_000_000;
 
 /// What the same change has done to a larger plan. The most promising comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

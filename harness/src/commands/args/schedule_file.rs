@@ -123,10 +123,9 @@ impl ScheduleFile {
 
     /// Adds to an error that it may be about a flag which the user has not typed.
     pub fn explain(&self, mut error: Error) -> Error {
-        let path = self.path.display().to_string();
-        if !self.flags.is_empty() && !error.message.contains(&path) {
+        if !self.flags.is_empty() {
             error.message +=
-                &format!(" ({path} has flags under [run], which the command line overrides)");
+                " (the schedule has flags under [run], which the command line overrides)";
         }
         error
     }
