@@ -14,11 +14,6 @@ pub(super) const KINDS: &[Kind] = &[
         is_true: reply_lacks_write,
     },
     Kind {
-        pattern: r#"{writer} acknowledged "(?<write>[^"]+)"(?: on key (?<key>\S+))? at <acknowledged>, but {reader} lacked that write when it acknowledged "[^"]+" at <answered>"#,
-        places: PAGE,
-        is_true: reply_lacks_write,
-    },
-    Kind {
         pattern: r#"{reader} (?:answered|acknowledged) "(?<read>[^"]+)" at <answered>, although {writer} had (?:answered|acknowledged) "(?<write>[^"]+)" at <acknowledged>, before that request began"#,
         places: BOTH,
         is_true: reply_misses_earlier_operation,
