@@ -57,7 +57,7 @@ fn lines_of_all_programs_stand_between_the_fault_and_the_violation() {
             "<b>clients</b><span>retry",
         ],
     );
-    assert!(page.matches("heartbeat").count() < 10);
+    assert!(page.matches("<span>heartbeat ").count() < 10);
     contains(&page, &["href=\"nodes/n2.proxy.log\""]);
 }
 

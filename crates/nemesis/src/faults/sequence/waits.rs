@@ -72,6 +72,11 @@ impl Player<'_> {
 
         let has_served = self.demand_service().await;
         let has_leader = self.has_leader(Instant::now() + 3 * self.briefly()).await;
+
+        // The reads after the step ask for the sequence's newest write, and the workload's writes do not count as such.
+        if has_served && event == Event::Service {
+            self.serves(Instant::now() + 3 * self.briefly()).await;
+        }
         has_served || event == Event::Leader && has_leader
     }
 
