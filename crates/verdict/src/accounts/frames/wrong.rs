@@ -197,6 +197,11 @@ impl Search<'_> {
             let Some(since_ns) = since_ns.flatten() else {
                 return false;
             };
+            // A leader may sync its own log after its followers.
+            let newest = self.states.statuses(*voter, frame.to_ns).last();
+            if newest.is_some_and(|(_, own)| own.term == status.term && own.last >= commit) {
+                return false;
+            }
             [*voter, leader].into_iter().any(|node| {
                 let mut pairs = self.states.statuses(node, frame.to_ns).array_windows();
                 pairs.any(|[(asked_ns, _), (replied_ns, reply)]| {
@@ -314,7 +319,10 @@ impl Search<'_> {
     /// Returns the first thing that keeps the cluster of a frame from serving.
     fn obstacle(&self, frame: &Frame) -> Option<FirstWrong> {
         let is_silent = |node: &usize| {
+            // A status can also be missing because Ordeal was ending the node.
+            let mut silent = self.run.ending.iter().flat_map(|ending| &ending.silent);
             [Condition::Starting, Condition::Silent].contains(&frame.nodes[*node].condition)
+                && silent.any(|name| position(name) == Some(*node))
         };
         if let Some(node) = (0..frame.nodes.len()).find(is_silent) {
             let reason = format!("{} runs, but does not answer", self.names(&[node]));
