@@ -40,7 +40,10 @@ fn all_wrong_files_are_named_and_no_run_begins() {
         ("good.toml", STALE),
         ("flag.toml", &STALE.replace("nodes", "ndoes")),
         ("step.toml", &STALE.replace("cut A", "cut a")),
-        ("table.toml", &STALE.replace("[[fault]]", "[[faults]]")),
+        (
+            "table.toml",
+            &format!("format = 1\n{STALE}").replace("[[fault]]", "[[faults]]"),
+        ),
     ]);
 
     run(directory.path(), "--schedule tests").expect(
@@ -48,7 +51,7 @@ fn all_wrong_files_are_named_and_no_run_begins() {
         &[
             "flag.toml: line 3",
             "step.toml: fault 1",
-            "table.toml: line",
+            "table.toml cannot run",
             "3 files",
         ],
     );

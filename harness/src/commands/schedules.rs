@@ -50,15 +50,16 @@ pub fn read(
             Ok(planned) => jobs.extend(planned),
             Err(error) => {
                 stdout::complain(&format!("{} cannot run: {}", name_of(path), error.message));
-                mistakes.push(error.code);
+                mistakes.push((error.code, name_of(path).to_string()));
             }
         }
     }
 
     // A suite that passes without one of its tests would hide a regression, so nothing runs.
-    if let [code, ..] = mistakes[..] {
+    if let [(code, ref first), ..] = mistakes[..] {
         let files = counted(mistakes.len(), "file");
-        let text = format!("no run has begun, because {files} in {place} cannot run");
+        let text =
+            format!("no run has begun, because {files} in {place} cannot run, such as {first}");
         return Err(Error::new(code, text));
     }
     if jobs.is_empty() {

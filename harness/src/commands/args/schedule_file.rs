@@ -45,7 +45,7 @@ impl ScheduleFile {
         let table = DeTable::parse(&text)
             .map(toml::Spanned::into_inner)
             .unwrap_or_default();
-        let is_other_file = table.contains_key("format") && !table.contains_key("fault");
+        let is_other_file = table.contains_key("format") && !has_faults(&table);
         let run = table.get("run").filter(|_| !is_other_file);
 
         let mut flags = Vec::new();
@@ -129,6 +129,15 @@ impl ScheduleFile {
         }
         error
     }
+}
+
+/// Returns true if a file lists faults, even under a misspelled name. A suite must not skip such a file.
+fn has_faults(file: &DeTable<'_>) -> bool {
+    let lists = file.values().filter_map(|value| value.get_ref().as_array());
+    let mut entries = lists
+        .flat_map(|list| list.iter())
+        .filter_map(|entry| entry.get_ref().as_table());
+    file.contains_key("fault") || entries.any(|entry| entry.contains_key("fault"))
 }
 
 fn parse_run(words: Vec<OsString>) -> Result<(Box<RunArgs>, Given), Error> {
