@@ -16,6 +16,8 @@ use verdict::keep::Keep;
 pub struct RepeatCommand {
     /// Run of `--replay`. Its plan is used, so the command has no flags of the plan.
     pub replay: Option<PathBuf>,
+    /// True if the user has changed the settings or the nodes' flags of that run.
+    pub changes_nodes: bool,
     /// The file of `--schedule`.
     pub schedule: Option<PathBuf>,
     /// Whether `--allow-quorum-loss` was given.
@@ -84,7 +86,12 @@ impl RepeatCommand {
     /// harness refuses some of them.
     pub(crate) fn of_plan(&self, plan: &Plan, has_mode: bool) -> String {
         if let Some(run) = &self.replay {
-            return format!(" --replay {}", quoted_path(run));
+            let changes = self.changes_nodes.then(|| of_nodes(plan));
+            return format!(
+                " --replay {}{}",
+                quoted_path(run),
+                changes.unwrap_or_default()
+            );
         }
 
         let system = quoted(plan.target.system.as_ref());
@@ -256,6 +263,17 @@ fn of_contract(plan: &Plan) -> String {
     flags
 }
 
+fn of_nodes(plan: &Plan) -> String {
+    let mut flags = String::new();
+    for flag in plan.node_flags() {
+        flags += &format!(" --node-flag={}", quoted(flag.as_ref()));
+    }
+    for (name, value) in plan.settings() {
+        flags += &format!(" --setting {}", quoted(format!("{name}={value}").as_ref()));
+    }
+    flags
+}
+
 fn of_target(plan: &Plan, has_mode: bool) -> String {
     let Target {
         upgrade_to,
@@ -300,12 +318,7 @@ fn of_target(plan: &Plan, has_mode: bool) -> String {
         flags += &format!(" --upgrade-to {}", quoted_path(binary));
     }
 
-    for flag in plan.node_flags() {
-        flags += &format!(" --node-flag={}", quoted(flag.as_ref()));
-    }
-    for (name, value) in plan.settings() {
-        flags += &format!(" --setting {}", quoted(format!("{name}={value}").as_ref()));
-    }
+    flags += &of_nodes(plan);
     flags.extend((!events).then_some(" --no-events"));
     flags
 }

@@ -75,6 +75,7 @@ pub(super) fn command(options: &RunOptions, directory: &Path) -> String {
     let replay = Some(directory.into());
     RepeatCommand {
         replay,
+        changes_nodes: false,
         ..options.command.clone()
     }
     .of_run(&options.plan)

@@ -315,6 +315,7 @@ pub fn options(mut args: RunArgs, given: &Given, in_all_modes: bool) -> Result<R
         jobs: program.jobs,
         omits_time: program.tests_every_kind,
         replay: args.replay.as_deref().map(run_behind),
+        changes_nodes: given.has("setting") || given.has("node-flag"),
         schedule: args.schedule,
         allow_quorum_loss: args.allow_quorum_loss,
         out: args.out.clone(),
