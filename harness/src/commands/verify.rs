@@ -129,7 +129,7 @@ pub fn on_saved_state(
         ),
         SavedStateAnswer::StillThere if has_changed => (
             "UNKNOWN",
-            "The changed program fails on the saved crash state too, so its recovery is not fixed. Only the whole test can show a fix of its writes",
+            "The changed program fails on the saved crash state too, so its recovery is not fixed. To test a fix of its writes, replay the directory of the whole run",
         ),
         SavedStateAnswer::StillThere => ("STILL THERE", "The saved crash state fails as before"),
         SavedStateAnswer::OtherFailure(other) => (

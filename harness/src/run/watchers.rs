@@ -22,6 +22,7 @@ use stdx::clock::nanos;
 
 /// Tasks that watch a run. They end when this is dropped.
 pub struct Watchers {
+    of_statuses: Vec<JoinHandle<()>>,
     of_nodes: Vec<JoinHandle<()>>,
     of_long_logs: JoinHandle<()>,
     messages: Arc<Lines>,
@@ -39,8 +40,13 @@ impl Watchers {
         status_interval: Duration,
     ) -> Result<Watchers, Error> {
         let messages = Arc::new(Lines::create(folder.join(records::MESSAGES))?);
+        let asks = cluster
+            .nodes()
+            .into_iter()
+            .map(|node| monitor::ask(cluster.clone(), node, status_interval));
         Ok(Watchers {
-            of_nodes: (watch_cluster(cluster, status_interval).into_iter())
+            of_statuses: asks.map(tokio::spawn).collect(),
+            of_nodes: (watch_cluster(cluster).into_iter())
                 .chain([tokio::spawn(actions::tend(cluster.clone()))])
                 .chain([tokio::spawn(write_messages(
                     cluster.clone(),
@@ -53,9 +59,15 @@ impl Watchers {
         })
     }
 
+    /// Asks no node for its status any more.
+    pub fn stop_asking(&self) {
+        self.of_statuses.iter().for_each(JoinHandle::abort);
+    }
+
     /// Records the last log lines and messages, and then leaves the nodes alone. Their logs still keep to their size limit.
     pub async fn stop_recording(&mut self) {
         tokio::time::sleep(3 * monitor::READ_EVERY).await;
+        self.stop_asking();
         self.of_nodes.iter().for_each(JoinHandle::abort);
         self.of_harness = None;
     }
@@ -73,6 +85,7 @@ impl Watchers {
 
 impl Drop for Watchers {
     fn drop(&mut self) {
+        self.stop_asking();
         self.of_nodes.iter().for_each(JoinHandle::abort);
         self.of_long_logs.abort();
     }
@@ -93,17 +106,9 @@ async fn write_messages(cluster: Arc<Cluster>, lines: Arc<Lines>) {
     }
 }
 
-fn watch_cluster(
-    cluster: &Arc<Cluster>,
-    status_interval: Duration,
-) -> Vec<tokio::task::JoinHandle<()>> {
+fn watch_cluster(cluster: &Arc<Cluster>) -> Vec<tokio::task::JoinHandle<()>> {
     let mut watchers = Vec::new();
     for node in cluster.nodes() {
-        watchers.push(tokio::spawn(monitor::ask(
-            cluster.clone(),
-            node,
-            status_interval,
-        )));
         watchers.push(tokio::spawn(monitor::read(cluster.clone(), node)));
     }
     watchers.push(tokio::spawn(watch_own_disks(cluster.clone())));

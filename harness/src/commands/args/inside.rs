@@ -25,7 +25,7 @@ pub(super) fn check(options: &RunOptions, given: &Given, in_all_modes: bool) -> 
     }
     if options.pcap_mb.is_some() && options.plan.target.links != LinkBackend::Packets {
         return Err(usage(format!(
-            "--pcap needs packet links, but this run has --links {}: start a run with --links packets",
+            "--pcap needs packet links, but this run has --links {}: a replay keeps its links, so start a new run with --links packets; the page of a run has its whole command",
             options.plan.target.links.name()
         )));
     }

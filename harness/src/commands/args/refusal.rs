@@ -61,7 +61,7 @@ pub fn sentence(error: &clap::Error, command: &str) -> String {
             match name(&other) {
                 other if flag.is_empty() => {
                     format!(
-                        "{other} stands before the command: put it after the command, or drop it"
+                        "{other} stands before the command: put it after the command, or drop it. The values of --pcap and --shell-on-failure need an =, as in --pcap=50"
                     )
                 }
                 other if other == flag => format!("{flag} is given twice: drop one"),

@@ -159,14 +159,14 @@ impl Phases<'_> {
 
         let error = clients.finish().await?.finish().err();
         supervisor.shutdown().await;
+        if let Some(state) = self.state_for_shell(&recorded).await {
+            watchers.stop_recording().await;
+            shell::open(testbed, &state);
+        }
 
         // The shutdown after a failed recovery takes a while, and nodes that it has ended must not look silent.
-        let state = self.state_for_shell(&recorded).await;
-        if state.is_some() || recorded.failed_recovery().is_some() {
-            watchers.stop_recording().await;
-        }
-        if let Some(state) = state {
-            shell::open(testbed, &state);
+        if recorded.failed_recovery().is_some() {
+            watchers.stop_asking();
         }
         recorded.logs = shutdown::run(cluster, recorded.failed_recovery()).await;
         if cluster.hold().has_begun() {
