@@ -83,7 +83,10 @@ fn live_each_file_has_one_line_and_one_case_also_in_a_campaign() {
 #[test]
 #[ignore = "a live run"]
 fn live_shrink_writes_a_schedule_that_fails_by_itself_in_another_directory() {
-    let padded = STALE.replace("cut A;", "wait 5ms; cut A;");
+    // A stale read needs no fault, so this takes a lost write.
+    let padded = STALE
+        .replace(":local'", "'\nnode-flag = '--replication=async'")
+        .replace("cut A;", "wait 5ms; cut A; write at A;");
     let directory = suite(&[("padded.toml", &padded)]);
     run(directory.path(), "--schedule tests/padded.toml").expect(1, &[]);
 
@@ -91,10 +94,7 @@ fn live_shrink_writes_a_schedule_that_fails_by_itself_in_another_directory() {
         directory.path(),
         "shrink results/latest --budget 3m --out small",
     )
-    .expect(
-        0,
-        &["steps: cut A; wait for service", "every step is needed"],
-    );
+    .expect(0, &["steps: cut A; write at A", "every step is needed"]);
 
     let path = |name| directory.path().join(name);
     fs::copy(path("small/schedule.toml"), path("tests/padded.toml")).unwrap();

@@ -324,9 +324,10 @@ fn live_the_node_and_the_position_that_a_client_reports_are_used() {
         };
         let flags = format!("{schedule} --time 3 --rate 100 --concurrency 4");
         let said = run(&file, &out, &flags).stdout;
-        assert_eq!(said.contains("guessed target"), !positions, "{said}");
+        let injected = lines(&out, "injuries.jsonl");
+        let has_guessed = injected.iter().any(|one| one["guessed"].is_string());
+        assert_eq!(has_guessed, !positions, "{said}");
         if positions {
-            let injected = lines(&out, "injuries.jsonl");
             let targets = injected.iter().map(|one| &one["targets"][0]);
             assert_eq!(Vec::from_iter(targets), ["n3", "n3", "n2", "n2"]);
         }

@@ -63,6 +63,8 @@ pub struct Run {
     pub detections: Vec<Detection>,
     /// Lines of the logs that say why nodes did not recover.
     pub recovery_lines: Vec<LogLine>,
+    /// Nodes that did not answer during a failed recovery.
+    pub silent_nodes: Vec<String>,
     /// How the first node of each service starts.
     pub setups: Vec<NodeSetup>,
     /// Setup of the user's commands.
@@ -117,6 +119,8 @@ impl Run {
             lost_writes,
             detections,
             recovery_lines: unrecovered.filter_map(|cause| cause.line.clone()).collect(),
+            silent_nodes: (recorded.ending.as_ref())
+                .map_or(Vec::new(), |ending| ending.silent.clone()),
             setups: (recorded.ending.as_ref()).map_or(Vec::new(), |ending| ending.setups.clone()),
             command_setup: (recorded.ending.as_ref())
                 .and_then(|ending| ending.command_setup.clone()),
@@ -159,6 +163,7 @@ impl Run {
             failures: file.failures,
             lost_writes: Vec::new(),
             recovery_lines: Vec::new(),
+            silent_nodes: Vec::new(),
             setups: Vec::new(),
             command_setup: None,
             plan,

@@ -320,7 +320,7 @@ impl Search<'_> {
     fn obstacle(&self, frame: &Frame) -> Option<FirstWrong> {
         let is_silent = |node: &usize| {
             // A status can also be missing because Ordeal was ending the node.
-            let mut silent = self.run.ending.iter().flat_map(|ending| &ending.silent);
+            let mut silent = self.run.silent_nodes.iter();
             [Condition::Starting, Condition::Silent].contains(&frame.nodes[*node].condition)
                 && silent.any(|name| position(name) == Some(*node))
         };
