@@ -33,9 +33,12 @@ use std::collections::BTreeSet;
 use crate::failures::Failure;
 use crate::metrics::fault_windows::Window;
 use console::secrets;
-use records::result::account::{Account, Fault, Load, OfFailure, OtherSuspect, Scene, Setup};
+use records::result::account::{
+    Account, Fault, Load, OfFailure, OtherSuspect, ProcessChange, Scene, Setup,
+};
 use records::result::failure::Detection;
 use records::run::host_facts;
+use records::run::observation::Observation;
 
 pub use run::Run;
 
@@ -47,6 +50,8 @@ const MOST_FRAMES: usize = 24;
 const MOST_OTHER_SUSPECTS: usize = 2;
 /// Most kinds of operations in an account.
 const MOST_VERBS: usize = 20;
+/// Most starts and ends of nodes in an account.
+const MOST_PROCESSES: usize = 10;
 
 /// Returns the account of one detection.
 pub fn of(run: &Run, detection: &Detection) -> Account {
@@ -83,6 +88,7 @@ pub fn of(run: &Run, detection: &Detection) -> Account {
         next_fault: later.first().map(|window| faults::describe(run, window)),
         sequence: sequence::before(run, detection).map(|(_, played)| played),
         frames: frames::of(run, detection).abridged(MOST_FRAMES),
+        processes: processes(run, &faults, certain_ns),
         faults,
         losses: losses::before(run, detection),
         requests: requests::suspects(run, detection),
@@ -170,6 +176,31 @@ fn nearest_faults(run: &Run, windows: &[Window<'_>], at_ns: u64, linked: &[Fault
     faults.truncate(MOST_FAULTS);
     faults.sort_by_key(|fault| fault.from_ns);
     faults
+}
+
+/// Returns the last starts and ends of nodes during these faults and after them.
+fn processes(run: &Run, faults: &[Fault], certain_ns: u64) -> Vec<ProcessChange> {
+    let Some(first) = faults.first() else {
+        return Vec::new();
+    };
+    let names = run.names();
+
+    let all = run
+        .observations
+        .iter()
+        .filter_map(Observation::start_or_end);
+    let mut changes: Vec<ProcessChange> = all
+        .rev()
+        .filter(|(at_ns, ..)| (first.from_ns..certain_ns).contains(at_ns))
+        .take(MOST_PROCESSES)
+        .map(|(at_ns, node, is_up)| ProcessChange {
+            at_ns,
+            node: names.of(node).into(),
+            is_up,
+        })
+        .collect();
+    changes.reverse();
+    changes
 }
 
 fn setup(run: &Run) -> Setup {

@@ -50,6 +50,8 @@ pub struct Account {
     /// The last sequence that began before the failure was certain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sequence: Option<PlayedSequence>,
+    /// The last starts and ends of nodes before the failure was certain.
+    pub processes: Vec<ProcessChange>,
     /// The steps or faults that are nearest to the first wrong state, each with the state that followed it.
     #[serde(default, skip_serializing_if = "Frames::is_empty")]
     pub frames: Frames,
@@ -298,6 +300,17 @@ pub struct PlayedSequence {
     /// Number of its last steps that had not begun when the failure was certain.
     #[serde(default)]
     pub later_steps: usize,
+}
+
+/// A start or an end of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ProcessChange {
+    /// Its time.
+    pub at_ns: u64,
+    /// The node.
+    pub node: String,
+    /// True for a start.
+    pub is_up: bool,
 }
 
 impl PlayedSequence {
