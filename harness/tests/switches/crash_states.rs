@@ -159,7 +159,8 @@ fn live_a_slow_check_leaves_time_for_the_other_states() {
         "moves-away",
         "checks.slow = { on = 'any', command = ['sleep', '6'] }",
     );
-    let flags = FLAGS.replace("--time 1", "--time 3");
+    // If each state got the check, this time would be enough for only five states.
+    let flags = FLAGS.replace("--time 1", "--time 7");
 
     run(store.path(), &flags).expect(1, &["a copy lacks", "to away on n1"]);
 }
