@@ -43,7 +43,7 @@ fn the_client_speaks_with_mariadb_also_as_with_galera_and_tidb() {
     let mut client = Client::new(CLIENT, server.port, &json!({}));
     assert_eq!(
         client.hello["verbs"],
-        json!(["read", "write", "cas", "delete", "txn", "transfer"])
+        json!(["read", "write", "cas", "delete", "txn", "transfer", "scan"])
     );
     client.speaks_every_verb("default");
     refuses_a_list_as_register(&mut client, "default");
