@@ -159,7 +159,8 @@ fn write_next_commands(run: &Run, folder: &Path, out: &mut Screen<'_>) -> std::i
 
     let mut repeat = format!("  repeat: {}", run.plan.origin.command);
     if !run.detections.is_empty() && !run.plan.runs_one_program() {
-        let (ordeal, directory) = (program::name(), program::quoted_path(folder));
+        let ordeal = program::name();
+        let directory = program::quoted_path(folder);
         line(out, &format!("  shrink: {ordeal} shrink {directory}"))?;
 
         // A command cannot be wrapped, so a replay stands for a command that is wider than the screen.

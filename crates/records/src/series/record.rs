@@ -86,7 +86,7 @@ pub struct Record {
     /// Where its healthy core failed, and what that served through.
     #[serde(default, skip_serializing_if = "Liveness::is_empty")]
     pub liveness: Liveness,
-    /// What a valid run has said about its fatal and critical log lines.
+    /// The summary of the fatal and critical log lines of a valid run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fatal_lines: Option<String>,
     /// Name of the template that ran.

@@ -15,7 +15,7 @@ const NEAR: usize = 12;
 /// Most messages of one frame, and of all frames together.
 const MOST_MESSAGES: (usize, usize) = (100, 3_000);
 
-/// What only the page of a run has, because a journal keeps neither logs nor messages.
+/// The traffic between the nodes. Only a run's page shows the traffic, because a journal keeps neither logs nor messages.
 struct Traffic {
     /// `None` if the run has not recorded them.
     messages: Option<Vec<Message>>,

@@ -145,7 +145,8 @@ mod tests {
 
     #[test]
     fn the_ring_keeps_the_last_frames_in_order() {
-        let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let ledger = LinkStats::new();
+        let mut frames = Frames::new(1, 2);
         let at = Instant::now();
         for term in 0..700 {
             ledger.book(&mut frames, &frame(8, 1, 2, term, b""), Fate::Passed, at);
@@ -162,7 +163,8 @@ mod tests {
 
     #[test]
     fn what_came_late_is_told_with_how_late_and_counts_as_passed() {
-        let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let ledger = LinkStats::new();
+        let mut frames = Frames::new(1, 2);
         let at = Instant::now();
         let late = Duration::from_millis(40);
         ledger.book(&mut frames, &frame(8, 1, 2, 1, b""), Fate::Late(late), at);
@@ -175,7 +177,8 @@ mod tests {
 
     #[test]
     fn each_write_of_an_unknown_protocol_is_remembered_with_its_size() {
-        let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let ledger = LinkStats::new();
+        let mut frames = Frames::new(1, 2);
         ledger.book(&mut frames, b"PING", Fate::Passed, Instant::now());
         ledger.book(&mut frames, b"SET k 1", Fate::Dropped, Instant::now());
 
@@ -186,7 +189,8 @@ mod tests {
 
     #[test]
     fn a_frame_cut_in_the_middle_counts_where_its_end_went() {
-        let (ledger, mut frames) = (LinkStats::new(), Frames::new(1, 2));
+        let ledger = LinkStats::new();
+        let mut frames = Frames::new(1, 2);
         let at = Instant::now();
         let bytes = frame(6, 1, 2, 1, &[0; 100]);
         ledger.book(&mut frames, &bytes[..50], Fate::Passed, at);

@@ -43,8 +43,10 @@ pub fn run_shell(mut sh: Command, must_end: &dyn Fn() -> bool) -> io::Result<()>
     sh.args(["-c", r#"exec <>"$0" >&0 2>&0; exec "${SHELL:-sh}""#])
         .arg(path);
 
-    let (mut keys, mut input) = (user.try_clone()?, pseudo.try_clone()?);
-    let (mut output, mut screen) = (pseudo.try_clone()?, user.try_clone()?);
+    let mut keys = user.try_clone()?;
+    let mut input = pseudo.try_clone()?;
+    let mut output = pseudo.try_clone()?;
+    let mut screen = user.try_clone()?;
     let mut raw = settings.clone();
     raw.make_raw();
     tcsetattr(&user, OptionalActions::Now, &raw)?;

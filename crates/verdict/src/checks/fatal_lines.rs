@@ -1,4 +1,5 @@
-//! Counts the fatal and critical lines of the nodes' logs. Only the user can tell whether they show a bug, so they fail no run.
+//! Counts the fatal and critical lines of the nodes' logs. Only the user can tell whether such a line shows a bug, so this
+//! check never fails a run.
 
 use crate::checks::Output;
 use console::counts::counted;

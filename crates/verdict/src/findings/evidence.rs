@@ -22,7 +22,7 @@ use records::series::record::{Purpose, Record};
 /// A machine is busy from this mean number of runs on, however idle a failing run was.
 const LEAST_CROWD: f64 = 1.5;
 
-/// What a copy on a saved crash state says about the failure of that state.
+/// The result of a restart on a saved crash state, compared with the state's original failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SavedStateAnswer {
     /// The copy has failed in the same way.

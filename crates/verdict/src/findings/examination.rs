@@ -90,7 +90,7 @@ const ENOUGH_FOR_CONTROLS: f64 = 0.5;
 /// Most reductions of sequences that are open at once.
 const SIDE_BY_SIDE: usize = 8;
 
-/// What the same change has done to a larger plan. The most promising comes first.
+/// The result of the same reduction on a larger plan. The most promising result comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Prospect {
     Failed,

@@ -14,7 +14,7 @@ use console::exit::Error;
 /// The flags that schedules get from a campaign, beside those that the replay of a finding accepts. Other flags of the
 /// campaign would change the tests.
 const INHERITED: [&str; 5] = ["bug", "service", "pass-env", "sandbox", "links"];
-/// Those that suit only some workloads or faults.
+/// Flags of a campaign that a schedule does not inherit, because these flags suit only some workloads or faults.
 const NOT_INHERITED: [&str; 3] = ["upgrade-to", "isolation", "consistency-model"];
 
 /// Returns the runs of the campaign's schedules, also those of other shards.

@@ -59,7 +59,7 @@ pub struct NodeFrame {
 }
 
 word_enum! {
-    /// What a node could do. An earlier value hides a later one.
+    /// The state of a node in a frame. If several variants apply, the frame has the first variant.
     #[derive(Default)]
     pub enum Condition {
         /// It did not run.
@@ -120,9 +120,9 @@ pub struct FirstWrong {
     pub node: Option<usize>,
     /// The part of the state that is wrong.
     pub part: Option<Part>,
-    /// What is wrong, as a clause. `None` if that is the failure itself.
+    /// The reason why the frame is marked, as a clause. `None` if the reason is the failure itself.
     pub reason: Option<String>,
-    /// What is striking about that node in that frame, as a sentence without its full stop.
+    /// A further fact about the marked node in the marked frame, as a sentence without its full stop.
     pub remark: Option<String>,
 }
 

@@ -109,7 +109,8 @@ fn write(path: PathBuf, file_bytes: u64, packets: &Receiver<Message>) -> io::Res
     let mut captured = Captured::default();
     let mut file = create(&path)?;
     let mut bytes = 0;
-    let (mut in_file, mut in_earlier) = (0, 0);
+    let mut in_file = 0;
+    let mut in_earlier = 0;
 
     while let Ok(Some(packet)) = packets.recv() {
         if bytes + packet.data.len() as u64 + OVERHEAD > file_bytes {

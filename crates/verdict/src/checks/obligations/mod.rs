@@ -103,7 +103,7 @@ pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
     answers.extend(commands::answers(input));
     answers.extend(load::of_entry_point(input));
     answers.extend(load::met_faults(input));
-    // Only a run that was to leave quiet periods owes operations outside the failover windows.
+    // A run needs operations outside the failover windows only if the harness has planned quiet periods for that run.
     let owes_quiet = run
         .ending
         .as_ref()
