@@ -1,6 +1,7 @@
 //! The files of many runs: journals, campaigns, and the results of `recall` and of comparisons.
 
 pub mod campaign;
+pub mod dealt;
 pub mod exercise;
 pub mod journal;
 pub mod modes;

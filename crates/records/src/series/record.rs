@@ -14,6 +14,7 @@ use crate::result::verdict::Figures;
 use crate::run::assertions::Assertion;
 use crate::run::build::Build;
 use crate::run::inspection::Inspection;
+use crate::series::dealt::Dealt;
 use crate::series::exercise::Exercise;
 use crate::series::reached::Reached;
 use crate::series::tried::Tried;
@@ -110,6 +111,9 @@ pub struct Record {
     /// Panics and fatal signals that kept the cluster from starting. They become failures once the system is known to work.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub start_crashes: Vec<Failure>,
+    /// Its lane, its cards and its CPU time. Only episodes of a swarm have this, apart from the survey.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dealt: Option<Dealt>,
     /// The functions and disk steps that an episode tried, and the combinations that it was the first to try.
     #[serde(default, skip_serializing_if = "Tried::is_empty")]
     pub tried: Tried,
