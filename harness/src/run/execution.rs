@@ -5,7 +5,7 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use sandbox::seccomp;
+use sandbox::{process, seccomp};
 use serde::Serialize;
 use tokio::runtime::Handle;
 
@@ -34,7 +34,7 @@ use records::Lines;
 use records::faults::Capability;
 use records::plan::{CrashCommand, Plan};
 use records::run::inspection;
-use records::run::run_end::{self, RunEnd};
+use records::run::run_end::{self, CpuTime, RunEnd};
 use records::run::seen::{self, Earlier};
 use stdx::clock::nanos;
 use verdict::failures::Class;
@@ -202,6 +202,13 @@ impl Execution<'_> {
     ) -> Result<(), Error> {
         ending.files = run_end::sizes(self.folder, self.plan.stimulus.nodes);
         ending.machine.disk_full_ns = results_disk.full_at().map(|at| nanos(at - cluster.began()));
+
+        let all = process::own_cpu_time();
+        let own = process::own_cpu_time_alone();
+        ending.cpu = Some(CpuTime {
+            nodes_s: all.saturating_sub(own).as_secs_f64(),
+            ordeal_s: own.as_secs_f64(),
+        });
         self.write(records::ENDING, ending)
     }
 

@@ -192,7 +192,7 @@ impl Scheduler {
         };
         let mut going: BTreeMap<u64, Going> = BTreeMap::new();
         let done = runtime.block_on(async {
-            let mut ends: JoinSet<(u64, io::Result<Exit>)> = JoinSet::new();
+            let mut ends: JoinSet<(u64, Duration, io::Result<Exit>)> = JoinSet::new();
             let mut look = tokio::time::interval(LOOK_EVERY);
             look.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
             let mut number = 0;
@@ -218,7 +218,7 @@ impl Scheduler {
                         interrupted: false,
                     };
                     going.insert(number, one);
-                    ends.spawn(async move { (number, process.exited().await) });
+                    ends.spawn(async move { (number, process.cpu_time_at_end().await, process.exited().await) });
                     number += 1;
                 }
                 if going.is_empty() {
@@ -226,8 +226,9 @@ impl Scheduler {
                 }
                 tokio::select! {
                     Some(ended) = ends.join_next() => {
-                        let (number, exit) = ended.map_err(|error| internal(error.into()))?;
-                        let Some(one) = going.remove(&number) else { continue };
+                        let (number, cpu_time, exit) = ended.map_err(|error| internal(error.into()))?;
+                        let Some(mut one) = going.remove(&number) else { continue };
+                        one.note_cpu_time(cpu_time);
                         series.ended(number, one.end(exit.map_err(internal)?))?;
                         while series.is_satisfied() && let Some((_, unneeded)) = going.pop_first() {
                             unneeded.give_up()?;
@@ -261,6 +262,13 @@ impl Scheduler {
 }
 
 impl Going {
+    fn note_cpu_time(&mut self, cpu_time: Duration) {
+        // The time of a process that ends with nobody waiting for it drops out of the sum.
+        self.usage.cpu_time += cpu_time.saturating_sub(self.cpu_time_seen);
+        self.cpu_time_seen = cpu_time;
+        self.usage.time = self.began.elapsed();
+    }
+
     /// Ends the run if it breaks a limit. First asks it to end, so that it checks what it has
     /// recorded. Later kills it.
     fn enforce(&mut self, limits: &Limits, deadline: Option<Deadline>) {
@@ -272,11 +280,9 @@ impl Going {
             }
             return;
         }
-        let (memory, cpu_time) = (self.process.memory_of_all(), self.process.cpu_time_of_all());
+        let memory = self.process.memory_of_all();
         self.usage.memory = self.usage.memory.max(memory);
-        // The time of a process that ends with nobody waiting for it drops out of the sum.
-        self.usage.cpu_time += cpu_time.saturating_sub(self.cpu_time_seen);
-        (self.cpu_time_seen, self.usage.time) = (cpu_time, took);
+        self.note_cpu_time(self.process.cpu_time_of_all());
         let (why, signal) = if memory > limits.memory {
             let most = limits.memory >> 20;
             // To check the run would take even more memory.

@@ -32,6 +32,11 @@ pub(super) fn of_job(job: &Job, outcome: &Outcome) -> Record {
         took_s: outcome.took.as_secs_f64(),
         ..read(&outcome.folder, plan, reported)
     };
+    // A run stores its CPU time before its checks and its report, which are Ordeal's work too.
+    if let Some(cpu) = record.figures.as_mut().and_then(|it| it.cpu.as_mut()) {
+        let rest_s = outcome.usage.cpu_time.as_secs_f64() - cpu.nodes_s;
+        cpu.ordeal_s = cpu.ordeal_s.max(rest_s);
+    }
     if !outcome.folder.join(records::VERDICT).is_file() {
         record.sentence = format!("the run {}", outcome.exit);
     }

@@ -170,6 +170,9 @@ pub struct Figures {
     /// Disk space of the largest data directory at the end, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
+    /// CPU time until the checks began. In a journal, Ordeal's part includes the checks and the report.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<crate::run::run_end::CpuTime>,
     /// Counts of the crash states, if a copy has started on one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_states: Option<crate::run::crash_states::Counts>,

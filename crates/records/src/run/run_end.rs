@@ -91,6 +91,9 @@ pub struct RunEnd {
     /// Disk space of the largest data directory, in bytes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data_bytes: Option<u64>,
+    /// CPU time of the run so far. `None` if nobody measured it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cpu: Option<CpuTime>,
     /// Nodes that ended by themselves, each with a description of how.
     pub node_failures: Vec<String>,
     /// Causes of the crashes, and of a failed recovery.
@@ -168,6 +171,15 @@ pub struct RunEnd {
     pub command_setup: Option<CommandSetup>,
     /// Facts about the machine, as pairs of label and value.
     pub environment: Vec<(String, String)>,
+}
+
+/// CPU time of a run, in seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct CpuTime {
+    /// Time of the nodes, and of the commands and client programs beside them.
+    pub nodes_s: f64,
+    /// Time of Ordeal itself, with its links, disks and built-in clients.
+    pub ordeal_s: f64,
 }
 
 /// First occurrence of a line with the level fatal or critical.

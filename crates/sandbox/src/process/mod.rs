@@ -30,6 +30,7 @@ use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{self, Signal};
+use nix::time::{ClockId, clock_gettime};
 use nix::unistd::Pid;
 
 use crate::process::pidfd::PidFd;
@@ -53,6 +54,11 @@ const KILLED_WITHIN: Duration = Duration::from_secs(30);
 /// Returns the CPU time that this process and all its descendants have used.
 pub fn own_cpu_time() -> Duration {
     descendants::cpu_time_with(std::process::id())
+}
+
+/// Returns the CPU time of this process without its descendants.
+pub fn own_cpu_time_alone() -> Duration {
+    clock_gettime(ClockId::CLOCK_PROCESS_CPUTIME_ID).map_or(Duration::ZERO, Duration::from)
 }
 
 /// A process that the harness started. Any thread can call its methods, also after the process has
@@ -143,6 +149,13 @@ impl Process {
     /// Returns the CPU time that the process and all its descendants have used. 0 if it has ended.
     pub fn cpu_time_of_all(&self) -> Duration {
         descendants::cpu_time_with(self.pid)
+    }
+
+    /// Waits for the end of the process, and returns its whole CPU time. The kernel keeps that time until the exit is read.
+    pub async fn cpu_time_at_end(&self) -> Duration {
+        // `exited` reports such an error.
+        let _ = self.pidfd.ended().await;
+        self.cpu_time_of_all()
     }
 
     /// Kills the process with SIGKILL, even if it is stopped, and waits for its end. This takes

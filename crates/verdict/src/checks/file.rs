@@ -68,6 +68,7 @@ pub(super) fn figures(directory: &Path, run: &StoredRun) -> Figures {
         figures.old_keys = preload.map(|preload| preload.keys);
         figures.crash_states = crash_states::counts(directory);
         figures.data_bytes = ending.data_bytes;
+        figures.cpu = ending.cpu;
     }
     figures
 }

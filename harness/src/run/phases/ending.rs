@@ -164,6 +164,7 @@ impl PhaseRecords {
             command_setup: description.command_setup.clone(),
 
             client_errors: None,
+            cpu: None,
             files: BTreeMap::new(),
             machine: failed.map_or_else(MachineTrouble::default, |failed| failed.machine.clone()),
         }
