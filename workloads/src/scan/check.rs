@@ -4,14 +4,16 @@
 //! 2. Each key must be a register, of which each scan over that key is a read. That finds missing keys, old values and
 //!    deleted keys that return. The promises for reads apply.
 //! 3. If a scan is a snapshot, the history must be strictly serializable with each scan as one transaction.
+//!
+//! The last two steps are slow, so the check first tries to prove both with one [order](super::order).
 
 use checker::isolation::Model;
 use checker::{AnomalyKind, Checker, History, Operation, Valid, Verdict};
 use serde_json::{Value, json};
 
 use super::parts::{self, Part};
-use super::sightings::{self, Change, Key, Sighting};
-use super::{NAME, ScanView, rows};
+use super::sightings::{self, Key, NEVER, Sighting, deletes};
+use super::{NAME, ScanView, order, rows};
 use crate::allowances::{Allowances, When};
 use crate::delete::Delete;
 use crate::translate::undecided;
@@ -40,32 +42,48 @@ impl ScanCheck {
         [self.allowances.lost_writes, self.allowances.stale_reads] == [When::Never; 2]
     }
 
-    fn as_registers(&self, history: &History, keys: &[Key<'_>], factor: u32) -> Verdict {
-        let mut all = Vec::new();
-        for (number, operation) in history.operations().iter().enumerate() {
-            let f = match history.verb(operation).as_str() {
-                "write" => "write",
-                "delete" => "delete",
-                _ => continue,
-            };
-            all.push(Part {
-                number,
-                f,
-                key: history.key(operation),
-                value: history.argument(operation).to_value(),
-            });
+    /// Returns true if an [order](super::order) proves the history valid without any allowance.
+    fn is_proved(&self, history: &History, keys: &[Key<'_>], factor: u32) -> bool {
+        // The general checks know when a history has too little work for a verdict.
+        let mut changes = keys.iter().flat_map(|key| &key.changes);
+        if changes.all(|change| change.acknowledged == NEVER) {
+            return false;
         }
 
+        let sightings = sightings::sightings(history, keys, false);
+        let are_snapshots = self.demands_snapshots();
+        let Some(unproved) = order::unproved_keys(history, keys, &sightings, are_snapshots) else {
+            return false;
+        };
+
+        let mut rest = register_parts(history, &sightings);
+        rest.retain(|part| part.key.is_some_and(|key| unproved.contains(key)));
+        rest.is_empty()
+            || parts::judge(&*Delete.checkers()[0], history, &rest, factor).valid == Valid::Yes
+    }
+
+    /// Returns the verdict of the general checks. `None` if they find the history valid.
+    fn objection(&self, history: &History, keys: &[Key<'_>], factor: u32) -> Option<Verdict> {
+        let of_registers = self.as_registers(history, keys, factor);
+        if of_registers.valid != Valid::Yes {
+            return Some(of_registers);
+        }
+        if !self.demands_snapshots() {
+            return None;
+        }
+
+        let of_snapshots = self.as_transactions(history, keys, factor);
+        if of_snapshots.valid == Valid::No {
+            return Some(torn(of_snapshots));
+        }
+        // Without concurrent changes no transaction reads anything, which only that check takes for too little.
+        of_snapshots.undecided_by().map(|_| of_snapshots)
+    }
+
+    fn as_registers(&self, history: &History, keys: &[Key<'_>], factor: u32) -> Verdict {
         // A settled read shows that a write has survived a failover.
         let with_settled = self.allowances.lost_writes != When::Never;
-        for Sighting { number, key, value } in sightings::sightings(history, keys, with_settled) {
-            all.push(Part {
-                number,
-                f: "read",
-                key: Some(key.name),
-                value: json!(value),
-            });
-        }
+        let all = register_parts(history, &sightings::sightings(history, keys, with_settled));
 
         let checkers = Delete.checkers_allowing(&self.terms, &self.allowances);
         parts::judge(&*checkers[0], history, &all, factor)
@@ -103,9 +121,30 @@ impl ScanCheck {
     }
 }
 
-fn deletes(changes: &[Change]) -> usize {
-    let deletes = changes.iter().filter(|change| change.value.is_none());
-    deletes.count()
+/// Returns all writes and deletes, and a read for each sighting.
+fn register_parts<'a>(history: &'a History, sightings: &[Sighting<'a>]) -> Vec<Part<'a>> {
+    let mut all = Vec::new();
+    for (number, operation) in history.operations().iter().enumerate() {
+        let f = match history.verb(operation).as_str() {
+            "write" => "write",
+            "delete" => "delete",
+            _ => continue,
+        };
+        all.push(Part {
+            number,
+            f,
+            key: history.key(operation),
+            value: history.argument(operation).to_value(),
+        });
+    }
+
+    all.extend(sightings.iter().map(|sighting| Part {
+        number: sighting.number,
+        f: "read",
+        key: Some(sighting.key.name),
+        value: sighting.value.into(),
+    }));
+    all
 }
 
 fn transaction(number: usize, steps: Value) -> Part<'static> {
@@ -124,9 +163,7 @@ fn version(sighting: &Sighting<'_>, scan: &Operation, is_fresh: bool) -> Option<
         return Some(json!(sighting.value));
     }
 
-    let has_changed = earlier
-        .iter()
-        .any(|change| change.acknowledged < scan.invoke());
+    let has_changed = sighting.key.has_changed_before(scan);
     (is_fresh && has_changed && deletes(&sighting.key.changes) == 1).then(|| json!(TOMBSTONE))
 }
 
@@ -157,18 +194,10 @@ impl Checker for ScanCheck {
         }
 
         let keys = sightings::keys(history);
-        let mut verdict = self.as_registers(history, &keys, factor);
-        if verdict.valid == Valid::Yes && self.demands_snapshots() {
-            // Without concurrent changes no transaction reads anything, which only that check takes for too little.
-            let of_snapshots = self.as_transactions(history, &keys, factor);
-            if of_snapshots.valid == Valid::No {
-                verdict = torn(of_snapshots);
-            } else if of_snapshots.undecided_by().is_some() {
-                verdict = of_snapshots;
-            }
-        }
-        verdict.checker = NAME.into();
-        if verdict.valid != Valid::Yes {
+        if !self.is_proved(history, &keys, factor)
+            && let Some(mut verdict) = self.objection(history, &keys, factor)
+        {
+            verdict.checker = NAME.into();
             return verdict;
         }
 
@@ -188,10 +217,16 @@ impl Checker for ScanCheck {
         } else {
             "they need not be snapshots"
         };
-        verdict.summary = format!(
+        let summary = format!(
             "Valid: {apart}{} scans found the keys of their ranges, once and in order; {view}.",
             scans.len()
         );
-        verdict
+        Verdict {
+            checker: NAME.into(),
+            valid: Valid::Yes,
+            summary,
+            violations: Vec::new(),
+            details: Value::Null,
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Workload `scan`: clients insert, overwrite and delete keys, and read ranges of those keys.
 
 mod check;
+mod order;
 mod parts;
 pub(crate) mod rows;
 mod sightings;

@@ -13,7 +13,7 @@ use smol_str::SmolStr;
 use super::rows::scans;
 
 /// Position of an event that never comes.
-const NEVER: usize = usize::MAX;
+pub(super) const NEVER: usize = usize::MAX;
 
 /// Value for a listed key that no client has written. No workload writes it.
 const UNWRITTEN: i64 = -1;
@@ -37,6 +37,8 @@ pub(super) struct Key<'a> {
     pub(super) changes: Vec<Change>,
     /// The value of its last failed write.
     refused: Option<i64>,
+    /// The latest acknowledgement of its changes so far.
+    busy_until: Option<usize>,
 }
 
 /// The state in which a scan or a read has found one key.
@@ -52,6 +54,12 @@ impl Key<'_> {
     pub(super) fn changes_until_end_of(&self, operation: &Operation) -> &[Change] {
         let end = operation.complete().unwrap_or(NEVER);
         &self.changes[..self.changes.partition_point(|change| change.began < end)]
+    }
+
+    /// Returns true if a change had been acknowledged before an operation began.
+    pub(super) fn has_changed_before(&self, operation: &Operation) -> bool {
+        let mut begun = self.changes_until_end_of(operation).iter();
+        begun.any(|change| change.acknowledged < operation.invoke())
     }
 
     fn is_settled(&self, read: &Operation, value: Option<i64>) -> bool {
@@ -79,7 +87,8 @@ impl Key<'_> {
         };
 
         let began = operation.invoke();
-        let is_alone = self.changes.iter().all(|other| other.acknowledged < began);
+        let is_alone = self.busy_until.is_none_or(|end| end < began);
+        self.busy_until = self.busy_until.max(Some(acknowledged));
         self.changes.push(Change {
             number,
             value,
@@ -90,12 +99,18 @@ impl Key<'_> {
     }
 }
 
+pub(super) fn deletes(changes: &[Change]) -> usize {
+    let deletes = changes.iter().filter(|change| change.value.is_none());
+    deletes.count()
+}
+
 /// Returns all keys of a history, sorted.
 pub(super) fn keys(history: &History) -> Vec<Key<'_>> {
     let new_key = |name| Key {
         name,
         changes: Vec::new(),
         refused: None,
+        busy_until: None,
     };
 
     let mut keys = HashMap::new();
