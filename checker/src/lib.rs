@@ -32,6 +32,25 @@
 //! | `online::Online` | takes events during a run, and reports each violation as soon as it is certain |
 //! | `promises::Promises::of` | how stale reads were, and which session guarantees held |
 //! | `linearizable::general::search`, `linearizable::general::certifies` | check a model of your own; verify an order independently |
+//!
+//! # Modules
+//!
+//! A module imports only from lower modules, in the order that `harness/tests/tidy/order.rs` lists. These are the largest:
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `history/input` | turns the bytes of a file into text |
+//! | `history/formats` | one event parser for each format |
+//! | `history/rules` | validation for all formats: field names, order, processes, keys |
+//! | `invariants` | checks objects that promise less than linearizability, without searching for an order |
+//! | `linearizable/search` | searches that work for any model |
+//! | `linearizable/register` | faster engines for registers |
+//! | `linearizable/exact` | near-linear algorithms, one for each data type |
+//! | `linearizable/minimize` | reduces an invalid history to a few operations |
+//! | `linearizable/explain` | names anomalies and describes them in words |
+//! | `isolation` | builds the dependency graph of transactions, and searches it for cycles |
+//! | `isolation/proof` | verifies each cycle against the history, without using the graph |
+//! | `isolation/orders` | tries the possible orders of writes, where the reads do not reveal the order |
 
 mod anomaly;
 pub mod availability;

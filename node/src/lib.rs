@@ -1,4 +1,13 @@
 //! A replicated key-value server: Raft over a write-ahead log, behind a small HTTP API.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `raft`, `replica` | the protocol, without I/O: they take an input, and return what to write and send |
+//! | `driver` | performs that I/O |
+//! | `kv` | the state machine |
+//! | `storage` | the log and the snapshots. Only this module confirms that a write is durable |
+//! | `transport` | connects the nodes |
+//! | `http` | serves the API |
 
 pub mod bugs;
 pub mod cli;

@@ -21,6 +21,15 @@
 //! | `mix` | transactions overlap and both read the old state; an append happens twice |
 //! | `scan` | a scan misses its last key; a key that was deleted comes back; a scan repeats a key; a scan mixes two states |
 //! | `phantom` | a scan misses its last key; a transaction misses an insert into a range that it has scanned |
+//!
+//! Most modules are one workload each. These serve all workloads:
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `op`, `generator` | define the operations |
+//! | `ledger` | tracks every write for the final reads |
+//! | `allowances` | the anomalies that a database's promises allow |
+//! | `any_winner` | replaces the checks of registers if any write may win a conflict |
 
 pub mod allowances;
 pub mod any_winner;

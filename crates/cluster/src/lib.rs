@@ -1,5 +1,37 @@
 //! Cluster of one run: processes, links and preloaded libraries, and what the harness knows about
 //! each node.
+//!
+//! A module imports only from the modules above it in this table. `harness/tests/tidy/order.rs` enforces that order, so add
+//! each new module there.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `os` | the machine, the environment of programs, orphans of earlier runs, and the common beat of tasks that poll |
+//! | `tools` | the commands that a run calls beside its nodes, and their output |
+//! | `network` | the addresses and directories of a run, and its name server |
+//! | `sdk` | collects the assertions of Antithesis's SDKs |
+//! | `deployment` | what a database must offer: the trait `Deployment`, its optional protocols, and their plain data |
+//! | `nodes` | processes, clocks and links of the running nodes |
+//! | `disks` | mounts the nodes' disks, cuts their power, and keeps what a crash did to the files. The submodule `recording` records the disks in one order with the history |
+//! | `diagnosis` | crashes and hangs, with their causes from logs and stacks |
+//! | `health` | monitors, the healthy core, the wait for recovery, and the hold of a failed cluster for `--shell-on-failure` |
+//! | `members` | leaders, changes of the voters, and other operator actions |
+//! | `copies` | creates a cluster on a backup or on the files of a crash state |
+//!
+//! The modules from `deployment` on add methods to [`Cluster`], or to its parts such as `ProcessControl`.
+//!
+//! # Design
+//!
+//! - **Nodes write directly to their log files.** A pipe to the harness could block a node, or lose the node's last lines. To
+//!   timestamp the lines, the harness records each log's length when the kernel announces a write. The middle of a long log
+//!   becomes a hole in the file, so that no offset moves during the run.
+//! - **Commands write to pipes.** `tools` searches their output by the rule for logs. If a command works on a node's files,
+//!   `tools` ends it at that node's power loss.
+//! - **The cause of a crash is quoted from the log while the run goes on.** So a better rule in `log-search` does not reach
+//!   stored runs.
+//! - **Tasks that poll wait with `os::beat::tick`,** so that they wake together.
+//! - **A run starts nodes, clients and the user's commands through `RunAddresses::command`,** which keeps the user's environment
+//!   variables out of them. `harness/tests/tidy` lists the files that start other programs, such as cargo or another `ordeal`.
 
 #![allow(missing_docs, reason = "only the harness uses this crate")]
 

@@ -2,6 +2,16 @@
 //!
 //! A built-in database takes all addresses from `RunAddresses`, so that network faults apply, and starts programs with
 //! `RunAddresses::command`.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `capabilities` | what a database can do. Other crates ask this, and never branch on a database's name |
+//! | `file` | system files: `config` has their fields, `reader` and `check` read them, and `running` is their `Deployment`. The rest is one module for each table or kind of client |
+//! | `node`, `postgres` | the built-in databases. Other crates reach the store's internals only through the trait `WhiteBox` |
+//! | `messages` | translates operations to and from the client protocol |
+//!
+//! A node that embeds a library answers on pipes. `file/in_node` gives each start new pipes, so no request reaches a later process.
+//! Clients, probes and old data use the same `Program` as with a server.
 
 #![allow(missing_docs, reason = "only the harness uses this crate")]
 

@@ -7,6 +7,17 @@
 //! ```
 //!
 //! The crate `disk-model` decides what a power loss can discard. Only [`Recorder`] and [`Workspace`] write files. All other types are pure functions of a recording.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `event`, `recorder`, `store`, `allocation`, `first_files` | the events of all disks and clients in one order, their data, and the files from before the recording |
+//! | `content`, `model`, `timeline` | replay a recording: the files at each position, and the changes that a power loss can still undo |
+//! | `state`, `choice` | a crash state, the kinds of crash points, and the order in which states are tested |
+//! | `workspace` | the directories of the copies, which go from one state to the next by their differences |
+//! | `program` | for `ordeal crash`: printed lines as acknowledgements, the scratch files of a check, and wrecked states |
+//! | `cause`, `calls` | the search for the cause of a failed state, and its last calls |
+//!
+//! The crate starts no process, so its tests need no cluster.
 
 mod allocation;
 mod attributes;

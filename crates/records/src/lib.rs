@@ -1,4 +1,17 @@
-//! Run folders: each run has one, with only plain files. The harness writes them during the run.
+//! The type, writer and reader of each stored file. Each run has a directory with only plain files, which the harness writes during the run.
+//!
+//! | module | the files that its types describe |
+//! |---|---|
+//! | `plan` | `plan.json`: target, contract and stimulus, with the layout of services and the promises |
+//! | `run` | the files that a run writes as it goes: history, injections, observations, logs, `ending.json`, backups and crash states. `load` reads them. `run/cores` also computes when a core must serve, because the nemesis needs that as much as the checks |
+//! | `result` | `verdict.json` and `accounts.json`: failures, excuses, obligations and accounts |
+//! | `series` | journals with a `Record` for each run, and the files of campaigns and of `recall`. A journal stores the result of `Record::verdict`, so that function and its table `Class::verdict` are in this crate |
+//! | `migrate` | all files of format 1, and the parameters of recorded faults. It converts them in memory, when they are loaded |
+//! | `own_files` | none of its own: it recognizes Ordeal's files, so add the name of each new file of a run there |
+//! | `faults`, `built_in`, `node` | none: the facts about each fault and about the built-in store, and the IDs of nodes |
+//!
+//! The manual speaks of episodes, replays and experiments. The stored files are finer: a `Survey` is the episode that measures the
+//! database, a `Retry` or `Repeat` is a replay, and controls and audits are experiments.
 //!
 //! In `plan.json`, the durations `time` and `interval` are objects with `secs` and `nanos`.
 

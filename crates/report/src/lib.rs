@@ -1,4 +1,15 @@
 //! The report of a run: one self-contained HTML file that begins with the verdict.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `terminal` | the verdict as text |
+//! | `page`, `sections`, `story`, `timeline` | a run's page. `story` is the first screen of a failure |
+//! | `program` | the page of `ordeal crash` |
+//! | `data`, `plots`, `embed`, `pictures` | the figures, and their static and interactive plots |
+//! | `account`, `frames`, `cause`, `crash_state`, `stacks` | the description of a failure, which all outputs share |
+//! | `document` | the blocks of such a description, and their writers for the terminal, Markdown and HTML |
+//! | `campaign`, `bug_report` | a campaign's page, and a finding's `report.md` |
+//! | `ci_job`, `junit`, `artifacts` | what a CI system shows |
 
 #![allow(missing_docs, reason = "only the harness uses this crate")]
 

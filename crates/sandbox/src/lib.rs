@@ -54,6 +54,21 @@
 //! assert_eq!([read("kept1"), read("lost1")], ["a\n", ""]);
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
+//!
+//! # Modules
+//!
+//! A module imports only from lower modules, in the order that `harness/tests/tidy/order.rs` lists.
+//!
+//! | module | what it holds |
+//! |---|---|
+//! | `isolation`, `process`, `container` | namespaces, process trees and containers |
+//! | `links` | proxies, or a packet switch, between the nodes |
+//! | `disk`, `shim` | the FUSE disk, which passes its calls on to `recording`, and the preloaded library for machines without FUSE |
+//! | `processor`, `seccomp`, `trace`, `clock` | intercept system calls and instructions, and give each node its own clock |
+//! | `symbols`, `functions`, `coverage`, `stacks`, `failpoint` | find the functions of a program, and stop or observe threads in them |
+//!
+//! The harness's binary embeds the preloaded library, because Cargo installs no libraries. `build.rs` builds the library, and the
+//! harness writes a copy into each run's directory.
 
 pub mod clock;
 pub mod container;

@@ -4,7 +4,6 @@ mod anomalies;
 mod faults;
 mod leaks;
 mod order;
-mod profiles;
 mod words;
 
 use std::fs;

@@ -41,7 +41,7 @@ impl WritableMount {
 }
 
 /// Returns true for the usual directories of text logs and sockets.
-fn is_detectional(directory: &Path) -> bool {
+fn is_for_logs_or_sockets(directory: &Path) -> bool {
     ["/var/log", "/var/run", "/run"]
         .iter()
         .any(|top| directory.starts_with(top))
@@ -52,14 +52,14 @@ impl Storage {
     fn data_mounts(&self) -> impl Iterator<Item = &WritableMount> {
         self.mounts
             .iter()
-            .filter(|mount| !mount.has_settings() && !is_detectional(&mount.target))
+            .filter(|mount| !mount.has_settings() && !is_for_logs_or_sockets(&mount.target))
     }
 
     /// Returns the mount that has a path of the disk, unless it is one for logs.
     pub(crate) fn mount_of(&self, path: &Path) -> Option<&WritableMount> {
         self.mounts
             .iter()
-            .find(|mount| !is_detectional(&mount.target) && mount.has(path))
+            .find(|mount| !is_for_logs_or_sockets(&mount.target) && mount.has(path))
     }
 
     /// Returns true if the container has data in a volume that its power loss reaches.
@@ -84,7 +84,7 @@ impl Storage {
             Err(_) => self.mount_of(spared)?.target.clone(),
         };
         let is_housekeeping =
-            is_bytecode(spared) || is_detectional(&place) || place.starts_with("/etc");
+            is_bytecode(spared) || is_for_logs_or_sockets(&place) || place.starts_with("/etc");
         (!is_housekeeping).then_some(place)
     }
 

@@ -6,8 +6,9 @@ use super::PARTITION;
 use super::bad_node::Sides;
 use super::prelude::*;
 use super::rot::Rot;
-use super::spoiled::{ScatteredBits, Spoiled};
+use super::spoiled::SHAPES;
 use super::stage::{self, Props, Stage};
+use super::values::Files;
 use console::counts::counted;
 use records::faults::damage::{self, Damage, DamagePatterns};
 
@@ -48,14 +49,11 @@ fn allowed(settings: &Settings, view: &View) -> Result<DamagePatterns, String> {
 
 #[derive(Serialize, Deserialize)]
 struct BitRot {
-    /// A stored run with only these parameters replays as it ran.
-    #[serde(flatten)]
-    scattered: Spoiled<ScatteredBits>,
+    files: Files,
     damage: Option<Damage>,
-    #[serde(default)]
     failover_ms: Millis,
-    rot: Option<Rot>,
-    group: Option<Group>,
+    rot: Rot,
+    group: Group,
 }
 
 /// The targets and their replicas.
@@ -76,7 +74,7 @@ impl Injector for BitRot {
     }
 
     fn acts_as(&self) -> Vec<&str> {
-        if self.group.as_ref().is_some_and(|group| group.splits) {
+        if self.group.splits {
             vec![PARTITION.name]
         } else {
             Vec::new()
@@ -84,43 +82,38 @@ impl Injector for BitRot {
     }
 
     fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
-        let planned = Spoiled::<ScatteredBits>::plan(view, settings, rng);
+        let (shape, targets) = victims(view, settings, &SHAPES, rng);
 
         let mut props = Props::draw(view, rng);
         props.means = CrashModel::Process;
         let group = Group {
             nodes: Named::all(&view.nodes),
-            splits: planned.targets.len() == 1
+            splits: targets.len() == 1
                 && !view.needs_all_nodes
                 && !view.promises.are_void_under(PARTITION.name),
             props,
         };
 
         Planned {
-            shape: planned.shape,
-            description: planned.description,
-            targets: planned.targets,
+            shape,
+            description: format!("a file of {} was to be damaged", list(&targets)),
+            targets,
             parameters: BitRot {
-                scattered: planned.parameters,
+                files: settings.files(),
                 damage: settings.word("damage"),
                 failover_ms: Millis::of(stage::failover(view, settings, rng)),
-                rot: Some(Rot::new(allowed(settings, view).unwrap_or_default())),
-                group: Some(group),
+                rot: Rot::new(allowed(settings, view).unwrap_or_default()),
+                group,
             },
         }
     }
 
-    async fn inject(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
-        if self.group.is_none() {
-            self.scattered.inject(cluster, fault).await?;
-        }
+    async fn inject(&self, _: &Cluster, _: &Active) -> Result<(), String> {
         Ok(())
     }
 
     async fn act(&self, cluster: &Cluster, fault: &Active) -> Result<(), String> {
-        let (Some(rot), Some(group)) = (&self.rot, &self.group) else {
-            return self.scattered.act(cluster, fault).await;
-        };
+        let group = &self.group;
         let Some(&victim) = fault.targets.first() else {
             return Ok(());
         };
@@ -145,37 +138,32 @@ impl Injector for BitRot {
                 shared: victim,
             }
         };
-        rot.play(&mut stage, &sides, &fault.targets).await
+        self.rot.play(&mut stage, &sides, &fault.targets).await
     }
 
     fn as_acted(&self, _: &Cluster, fault: &Active) -> Option<Planned<Self>> {
-        let (rot, hit) = self.rot.as_ref()?.as_acted()?;
+        let (rot, hit) = self.rot.as_acted()?;
 
-        // A reproducer takes `files` and `damage` as its settings.
-        let scattered = Spoiled::new(ScatteredBits {
-            draw: self.scattered.how.draw,
-            files: hit.files,
-        });
         Some(Planned {
             shape: "named",
             targets: fault.targets.clone(),
             description: rot.in_words(),
             parameters: BitRot {
-                scattered,
+                // A reproducer takes `files` and `damage` as its settings.
+                files: hit.files,
                 damage: Some(hit.damage),
                 failover_ms: self.failover_ms,
-                rot: Some(rot),
+                rot,
                 group: self.group.clone(),
             },
         })
     }
 
     async fn heal(&self, cluster: &Cluster, fault: &Active, (): ()) -> Healed {
-        let Some(group) = &self.group else {
-            return self.scattered.heal(cluster, fault, ()).await;
-        };
-
-        group.props.links.want(cluster.links(), fault, &Rule::Pass);
+        self.group
+            .props
+            .links
+            .want(cluster.links(), fault, &Rule::Pass);
         process_faults::revive(cluster, fault)?;
 
         let files = fault.counted();
@@ -208,9 +196,40 @@ mod tests {
     }
 
     #[test]
-    fn parameters_of_older_runs_still_scatter_bits() {
-        let stored = json!({"draw": 7, "files": "wal-*"});
-        assert_eq!((BIT_ROT.injector.check)(&stored), Ok(()));
-        assert!(BitRot::deserialize(&stored).unwrap().group.is_none());
+    fn a_replay_accepts_every_stored_form_of_damage() {
+        let group =
+            json!({"nodes": ["n1"], "splits": false, "draw": 7, "means": "process", "links": []});
+        let rot = json!({"allowed": ["*"], "hits": []});
+
+        for (fault, parameters, expected) in [
+            (
+                "bit-rot",
+                json!({"draw": 7, "files": "wal-*"}),
+                "bit-rot:damage=flip:files=wal-*:targets=n1",
+            ),
+            (
+                "bit-rot",
+                json!({"draw": 7, "files": "", "damage": null, "failover_ms": 5.0, "rot": rot, "group": group}),
+                "bit-rot",
+            ),
+            (
+                "link-scenario",
+                json!({"name": "damaged-copy", "draw": 7, "means": "process", "links": [], "failover_ms": 5.0, "outage_ms": null, "files": ["wal-*"]}),
+                "link-scenario",
+            ),
+        ] {
+            let run = tempfile::tempdir().unwrap();
+            let line = json!({
+                "id": 0, "fault": fault, "shape": "one", "targets": ["n1"], "description": "", "parameters": parameters,
+                "planned_ns": [0, 1], "injected_ns": [0, 1],
+            });
+            std::fs::write(run.path().join(records::INJECTIONS), format!("{line}\n")).unwrap();
+
+            let entry = crate::schedule::replay(run.path()).unwrap().remove(0);
+            assert_eq!(entry.spec.to_string(), expected);
+            if let Some(drawn) = entry.drawn {
+                assert!(drawn.parameters["rot"].is_object(), "{fault}");
+            }
+        }
     }
 }

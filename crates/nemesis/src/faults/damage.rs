@@ -9,14 +9,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use glob::Pattern;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use records::faults::damage::Damage;
 
-/// Number of bytes that are chosen on each node.
-pub(super) const BITS: usize = 8;
+/// Number of places that are chosen in a file.
+const PLACES: usize = 8;
 /// This many bytes before and after a chosen one are compared. If the node has changed one, it has written there.
 const AROUND: u64 = 16;
 /// Size of a zeroed block: one sector.
@@ -110,31 +109,6 @@ impl fmt::Display for Damaged {
     }
 }
 
-/// Chooses bytes in the files below `folder`. Large files are hit more often.
-pub(super) fn anywhere(
-    folder: &Path,
-    files: Option<&Pattern>,
-    rng: &mut StdRng,
-) -> io::Result<Vec<Place>> {
-    let all = matching(folder, files)?;
-    let total: u64 = all.iter().map(|(_, metadata)| metadata.len()).sum();
-    let mut places = Vec::new();
-    for _ in 0..if total > 0 { BITS } else { 0 } {
-        let mut at = rng.random_range(0..total);
-        let hit = all
-            .iter()
-            .find(|(_, metadata)| match at.checked_sub(metadata.len()) {
-                Some(rest) => {
-                    at = rest;
-                    false
-                }
-                None => true,
-            });
-        places.extend(hit.map(|(name, _)| (name.clone(), at)));
-    }
-    Ok(places)
-}
-
 /// Bytes that a running node has written, and the damage that they may get.
 pub(super) struct Written {
     place: Place,
@@ -145,22 +119,6 @@ pub(super) struct Written {
 }
 
 impl Written {
-    /// Chooses bytes for a flip in the newest file that matches.
-    pub(super) fn choose(
-        folder: &Path,
-        files: &Pattern,
-        rng: &mut StdRng,
-    ) -> io::Result<Vec<Written>> {
-        let all = matching(folder, Some(files))?.into_iter();
-        let newest = all
-            .filter(|(_, metadata)| metadata.len() > 0)
-            .max_by_key(|(_, metadata)| metadata.modified().ok());
-        match newest {
-            Some((name, _)) => Written::in_file(folder, &name, Damage::Flip, rng),
-            None => Ok(Vec::new()),
-        }
-    }
-
     /// Chooses a few places in a file. They are not zero, because a log is often allocated in advance.
     pub(super) fn in_file(
         folder: &Path,
@@ -180,7 +138,7 @@ impl Written {
         let mut chosen = Vec::new();
         for span in spans
             .take_while(|span| *span > 0)
-            .flat_map(|span| [span; BITS])
+            .flat_map(|span| [span; PLACES])
         {
             let byte = first + rng.random_range(0..span);
             if read(&file, byte..byte + 1)? == [0] {
@@ -198,7 +156,7 @@ impl Written {
                 damage,
                 around: surroundings(&file, range)?.0,
             });
-            if chosen.len() == BITS {
+            if chosen.len() == PLACES {
                 break;
             }
         }
@@ -222,16 +180,6 @@ impl Written {
     pub(super) fn damage(&self, folder: &Path, bit: u32) -> io::Result<Damaged> {
         apply(folder, &self.place, self.length, self.damage, bit)
     }
-}
-
-/// Returns the files below `folder` that match, sorted by their paths in it.
-pub(super) fn matching(
-    folder: &Path,
-    files: Option<&Pattern>,
-) -> io::Result<Vec<(PathBuf, Metadata)>> {
-    let mut all = stdx::files::below(folder)?;
-    all.retain(|(name, _)| files.is_none_or(|files| files.matches_path(name)));
-    Ok(all)
 }
 
 /// Flips one bit of a byte.
@@ -283,7 +231,7 @@ pub(super) fn restore(folder: &Path, damaged: &Damaged) -> bool {
     let is_distinct = damaged.around.0.iter().any(|byte| *byte != 0);
     let is_copy_restored = is_distinct && damaged.undo_in(&path);
 
-    let files = matching(folder, None).unwrap_or_default();
+    let files = stdx::files::below(folder).unwrap_or_default();
     let renamed = files.iter().find(|(_, metadata)| is_damaged_file(metadata));
     let is_renamed_restored = renamed.is_some_and(|(name, _)| {
         let renamed = folder.join(name);
@@ -353,14 +301,13 @@ mod tests {
         let log = File::create(folder.path().join("wal-1")).unwrap();
         log.set_len(64 << 20).unwrap();
         log.write_all_at(&[7; 3000], 0).unwrap();
-        fs::write(folder.path().join("table"), [7; 9000]).unwrap();
-        let files = Pattern::new("wal-*").unwrap();
         for seed in 0..20 {
             let rng = &mut StdRng::seed_from_u64(seed);
-            let chosen = Written::choose(folder.path(), &files, rng).unwrap();
-            assert_eq!(chosen.len(), BITS);
+            let chosen =
+                Written::in_file(folder.path(), Path::new("wal-1"), Damage::Flip, rng).unwrap();
+            assert_eq!(chosen.len(), PLACES);
             for one in &chosen {
-                assert!(one.place.0 == Path::new("wal-1") && one.place.1 < 3000);
+                assert!(one.place.1 < 3000);
                 assert!(one.is_unchanged(folder.path()));
             }
             log.write_all_at(&[8 + seed as u8], chosen[0].place.1)
@@ -461,26 +408,6 @@ mod tests {
 
         fs::write(&log, "kept new").unwrap();
         assert!(!restore(folder.path(), &cut));
-    }
-
-    #[test]
-    fn bits_are_flipped_in_the_named_files_and_back() {
-        let folder = tempfile::tempdir().unwrap();
-        let [log, table] = ["wal/1", "table"].map(|name| folder.path().join(name));
-        fs::create_dir(folder.path().join("wal")).unwrap();
-        fs::write(&log, [0; 5000]).unwrap();
-        fs::write(&table, [0; 9]).unwrap();
-        let files = Pattern::new("wal/*").unwrap();
-        let mut rng = StdRng::seed_from_u64(1);
-        let places = anywhere(folder.path(), Some(&files), &mut rng).unwrap();
-        assert_eq!(places.len(), BITS);
-        let flip = |place| flip(folder.path(), place, 3).unwrap();
-        let flipped: Vec<Damaged> = places.iter().map(flip).collect();
-        assert_ne!(fs::read(&log).unwrap(), [0; 5000]);
-        assert_eq!(fs::read(&table).unwrap(), [0; 9]);
-        let restore = |flipped| assert!(restore(folder.path(), flipped));
-        flipped.iter().rev().for_each(restore);
-        assert_eq!(fs::read(&log).unwrap(), [0; 5000]);
     }
 
     #[test]

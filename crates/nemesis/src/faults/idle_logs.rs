@@ -9,8 +9,6 @@ use std::time::SystemTime;
 
 use sandbox::disk;
 
-use super::damage;
-
 /// A file with its times.
 struct Dated {
     path: PathBuf,
@@ -21,7 +19,7 @@ struct Dated {
 
 /// Returns the logs in a folder that have been idle since a moment.
 pub(super) fn since(folder: &Path, moment: SystemTime) -> BTreeSet<PathBuf> {
-    let files = damage::matching(folder, None).unwrap_or_default();
+    let files = stdx::files::below(folder).unwrap_or_default();
     let dated = files.into_iter().map(|(path, metadata)| Dated {
         path,
         created: metadata.created().ok(),

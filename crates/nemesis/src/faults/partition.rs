@@ -20,7 +20,7 @@ pub const PARTITION: Fault = Fault {
             .about("the same, spelled out")
             .otherwise("that of the shape"),
         Setting::new("means", Kind::Words(Means::WORDS), "")
-            .about("whether the two ends notice it"),
+            .about("drop silently, or reset connections"),
     ],
     trace: Trace::Clean,
     admits,

@@ -29,7 +29,7 @@ use std::time::SystemTime;
 use sandbox::disk;
 
 use super::bad_node::{BadNode, Sides};
-use super::damage::{self, Written};
+use super::damage::Written;
 use super::link_scenario::run_an_action;
 use super::prelude::*;
 use super::stage::Stage;
@@ -274,7 +274,7 @@ impl Rot {
 }
 
 /// Waits until the bytes that a side has written so far are not its last records. Returns false if it does not write.
-pub(super) async fn writes_follow(stage: &Stage<'_>, side: &[NodeId]) -> bool {
+async fn writes_follow(stage: &Stage<'_>, side: &[NodeId]) -> bool {
     // A wait for writes that nobody sees is long enough for many.
     let waits = if stage.props.hides_writes {
         1
@@ -291,7 +291,7 @@ pub(super) async fn writes_follow(stage: &Stage<'_>, side: &[NodeId]) -> bool {
 }
 
 /// Starts damaged nodes on a side that needs them. Then mends them, and leaves them down.
-pub(super) async fn rely_on(
+async fn rely_on(
     stage: &mut Stage<'_>,
     side: &[NodeId],
     bad_nodes: Vec<BadNode<'_>>,
@@ -330,7 +330,7 @@ fn data_files(cluster: &Cluster, node: NodeId, folder: &Path) -> Vec<PathBuf> {
         !configuration.keys().any(is_this) && !cluster.disks().is_housekeeping(node, file)
     };
 
-    let mut files = damage::matching(folder, None).unwrap_or_default();
+    let mut files = stdx::files::below(folder).unwrap_or_default();
     files.retain(|(file, metadata)| metadata.len() > 0 && is_data(file));
     files.sort_by_key(|(_, metadata)| metadata.modified().ok());
     files.into_iter().map(|(file, _)| file).collect()

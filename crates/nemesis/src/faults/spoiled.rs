@@ -6,10 +6,9 @@ use std::io;
 use std::path::Path;
 use std::sync::Mutex;
 
-use super::damage::{BITS, Damaged, Place, anywhere, flip, restore};
+use super::damage::{Damaged, Place, flip, restore};
 use super::on_disk;
 use super::prelude::*;
-use super::values::Files;
 use stdx::sync::lock;
 
 /// The fault `bit-flip`.
@@ -29,6 +28,9 @@ pub const WIPE: Fault = Fault {
     ..Fault::of::<Spoiled<Wipe>>()
 };
 
+/// Weights of the nodes whose files are damaged.
+pub(super) const SHAPES: [(Shape, u32); 2] = [(Shape::Leader, 40), (Shape::One, 60)];
+
 /// The parameters in which these faults differ.
 pub(super) trait Spoil: Parameters {
     /// True if a node that starts with the flipped bits has failed to check them.
@@ -37,7 +39,7 @@ pub(super) trait Spoil: Parameters {
     const STAYS: bool = false;
 
     /// Draws the parameters, and describes the fault on these nodes.
-    fn draw(settings: &Settings, whom: &str, rng: &mut StdRng) -> (Self, String);
+    fn draw(whom: &str, rng: &mut StdRng) -> (Self, String);
     /// Explains why the files of a node cannot be spoiled. `None` if they can.
     fn obstacle(_: &Cluster, _: NodeId) -> Option<String> {
         None
@@ -100,20 +102,11 @@ impl Victim {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(super) struct Spoiled<S> {
+struct Spoiled<S> {
     #[serde(flatten)]
-    pub(super) how: S,
+    how: S,
     #[serde(skip)]
     victims: Mutex<Vec<Victim>>,
-}
-
-impl<S> Spoiled<S> {
-    pub(super) fn new(how: S) -> Spoiled<S> {
-        Spoiled {
-            how,
-            victims: Mutex::default(),
-        }
-    }
 }
 
 impl<S: Spoil> Injector for Spoiled<S> {
@@ -124,14 +117,16 @@ impl<S: Spoil> Injector for Spoiled<S> {
     }
 
     fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
-        let weights = [(Shape::Leader, 40), (Shape::One, 60)];
-        let (shape, targets) = victims(view, settings, &weights, rng);
-        let (how, description) = S::draw(settings, &list(&targets), rng);
+        let (shape, targets) = victims(view, settings, &SHAPES, rng);
+        let (how, description) = S::draw(&list(&targets), rng);
         Planned {
             shape,
             description,
             targets,
-            parameters: Spoiled::new(how),
+            parameters: Spoiled {
+                how,
+                victims: Mutex::default(),
+            },
         }
     }
 
@@ -190,7 +185,7 @@ pub(super) struct BitFlip {
 impl Spoil for BitFlip {
     const MUST_REFUSE: bool = true;
 
-    fn draw(_: &Settings, whom: &str, rng: &mut StdRng) -> (Self, String) {
+    fn draw(whom: &str, rng: &mut StdRng) -> (Self, String) {
         let words = format!("a bit on the disk of {whom} was flipped");
         (BitFlip { draw: rng.random() }, words)
     }
@@ -211,51 +206,13 @@ impl Spoil for BitFlip {
     }
 }
 
-/// Flips bits in several files at once, as `bit-rot` does if its parameters are only patterns.
-#[derive(Serialize, Deserialize)]
-pub(super) struct ScatteredBits {
-    pub(super) draw: u32,
-    pub(super) files: Files,
-}
-
-impl Spoil for ScatteredBits {
-    fn draw(settings: &Settings, whom: &str, rng: &mut StdRng) -> (Self, String) {
-        let (draw, files) = (rng.random(), settings.files());
-        let words = format!("a file of {whom} was to be damaged");
-        (ScatteredBits { draw, files }, words)
-    }
-
-    fn spoil(&self, cluster: &Cluster, node: NodeId) -> io::Result<Vec<Damaged>> {
-        // Nodes with equal files must not all lose the same records.
-        let rng = &mut StdRng::seed_from_u64(u64::from(self.draw) + u64::from(node.0));
-        cluster.disks().edit_files(node, |data| {
-            let checked = |_| checked_byte(cluster, data, rng.random());
-            let tries = (0..BITS).filter(|_| self.files.are_all());
-            let mut places: Vec<Place> = tries.filter_map(checked).collect();
-            if places.is_empty() {
-                places = anywhere(data, self.files.0.as_ref(), rng)?;
-            }
-            let flip = |place| flip(data, place, rng.random_range(0..8));
-            places.iter().map(flip).collect()
-        })
-    }
-
-    fn mend(cluster: &Cluster, owner: u64, victim: &Victim) -> Healed {
-        let (node, count) = (victim.node, victim.flipped.len());
-        let ran = format!("{node} ran with {count} flipped bits");
-        let effect = process_faults::refusal(cluster, node).unwrap_or(ran);
-        let mended = (count > 0).then(|| victim.flip_back(cluster, owner));
-        Ok(mended.transpose()?.map(|_| effect))
-    }
-}
-
 #[derive(Serialize, Deserialize)]
 struct Wipe {}
 
 impl Spoil for Wipe {
     const STAYS: bool = true;
 
-    fn draw(_: &Settings, whom: &str, _: &mut StdRng) -> (Self, String) {
+    fn draw(whom: &str, _: &mut StdRng) -> (Self, String) {
         (Wipe {}, format!("{whom} got a new disk"))
     }
 

@@ -290,24 +290,23 @@ pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Error> {
     for injection in lines.into_iter().filter(Injection::was_drawn) {
         drawn.insert(injection.id, injection);
     }
-    for injection in drawn.values() {
-        let Injection {
-            id,
-            fault,
-            parameters,
-            ..
-        } = injection;
-        let checked = (faults::record(fault).injector.check)(parameters);
-        checked.map_err(|problem| {
-            let file = folder.join(records::INJECTIONS);
+
+    let mut entries = Vec::new();
+    for (id, injection) in drawn {
+        let entry = records::migrate::scheduled_fault(again(injection));
+        let fault = &entry.spec.fault;
+
+        if let Some(drawn) = &entry.drawn
+            && let Err(problem) = (faults::record(fault).injector.check)(&drawn.parameters)
+        {
             let text = format!(
                 "{}: fault {id} ({fault}) cannot be replayed, {problem}",
-                file.display()
+                path.display()
             );
-            Error::new(exit::DAMAGED, text)
-        })?;
+            return Err(Error::new(exit::DAMAGED, text));
+        }
+        entries.push(entry);
     }
-    let mut entries: Vec<ScheduledFault> = drawn.into_values().map(again).collect();
     if entries.is_empty() {
         let text = format!("{} has no faults to replay", folder.display());
         return Err(Error::new(exit::USAGE, text));

@@ -5,6 +5,7 @@
 
 mod copies;
 mod failure;
+mod faults;
 mod journal;
 mod plan;
 mod run_end;
@@ -23,6 +24,9 @@ use crate::Format;
 use crate::format::Header;
 use crate::run::injection::Injection;
 use crate::series::campaign::{Description, FINDING};
+
+pub(crate) use faults::schedule;
+pub use faults::scheduled_fault;
 
 /// Experiments on sequences have numbers above this one. Earlier releases made those experiments in another order, so the
 /// numbers in their journals must name none of today's.

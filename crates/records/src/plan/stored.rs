@@ -30,7 +30,7 @@ pub(super) struct StoredPlan {
     nemesis: Vec<String>,
     #[serde(default)]
     orders: Vec<FaultSpec>,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "crate::migrate::schedule")]
     schedule: Vec<ScheduledFault>,
     #[serde(default, skip_serializing_if = "is_default")]
     schedule_name: Option<String>,

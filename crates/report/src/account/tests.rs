@@ -140,7 +140,7 @@ fn a_read_that_last_showed_a_lost_element_is_no_acknowledgement() {
 
     let clause = words::clause(&account_of(&fixture::judged(run, [result])).detection);
     assert!(
-        clause.contains("n1 had still returned the write at 1.010 s"),
+        clause.contains("n1 had returned the write at 1.010 s"),
         "{clause}"
     );
 }

@@ -246,7 +246,7 @@ pub fn explanation(detection: &Detection) -> Option<String> {
 fn had(operation: &Operation) -> &'static str {
     match operation.outcome {
         Outcome::Acknowledged => "had acknowledged",
-        _ => "had still returned",
+        _ => "had returned",
     }
 }
 

@@ -19,7 +19,8 @@ const UNFOLDED: usize = 3;
 /// Most runs to which a card links.
 const MOST_LINKS: usize = 5;
 
-const LEGEND: &str = "Each square is a night, and the last is this one: × seen, ✓ its replays were valid, · neither.";
+const LEGEND: &str =
+    "One square for each night, the newest last: × seen, ✓ its replays were valid, · neither.";
 
 pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     let summary = page.summary;
@@ -37,9 +38,14 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Html {
         unused.push(&[&entry.name(), &entry.begins_at, &entry.reason]);
     }
 
+    let has_history = summary
+        .findings
+        .iter()
+        .any(|finding| !finding.nights.is_empty());
+
     html! {
         @for (position, finding) in summary.findings.iter().enumerate() { (card(page, finding, position < unfolded)) }
-        @if let Some(headline) = summary.headline() { p.note { (headline) ". " (LEGEND) } }
+        @if let Some(headline) = summary.headline() { p.note { (headline) ". " @if has_history { (LEGEND) } } }
         @for broad in summary.broad_entries() {
             details {
                 summary { "Line " (broad.entry.begins_at) " of the known failures: " (broad.clause()) }

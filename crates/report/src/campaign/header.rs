@@ -145,7 +145,7 @@ impl ToHtml for Header<'_> {
                 p.run { (about.join(" · ")) }
                 h1 { strong { (self.result) ":" } " " (self.reason) }
                 p { (self.page.state) }
-                @if let Some(work) = work(&summary.runs) { p { "This rests on " (work) "." } }
+                @if let Some(work) = work(&summary.runs) { p { "Tested: " (work) "." } }
                 @if let Some(lines) = summary.fatal_lines() { p { (lines) } }
             }
         });

@@ -34,7 +34,7 @@ fn data(all: &[&Figures]) -> Option<String> {
 
     let old = old_keys()
         .max()
-        .map_or("no run had old data".into(), |most| {
+        .map_or("no data was preloaded".into(), |most| {
             format!(
                 "{} began with up to {}",
                 counted(old_keys().count(), "run"),

@@ -89,7 +89,7 @@ fn panel(data: &Data<'_>, (verb, name): (usize, &str), counts: Counts, range: (f
     });
     Panel {
         title: format!("Latency of {name}"),
-        about: "Every mark is an operation, at the time of its invocation.".into(),
+        about: "One dot for each operation, at its start.".into(),
         legend: (groups.iter())
             .map(|(count, _, colour, name)| (*colour, format!("{name} {}", units::count(*count))))
             .collect(),

@@ -5,7 +5,7 @@ const MOST_LANES = 60;
 
 const lanes = {
   title: 'Processes', height: 40,
-  about: 'A lane for each process, each operation from invocation to completion. One whose outcome is unknown fades out: it may take effect at any later time. Red: the anomaly needs it; filled red: it is the wrong one.',
+  about: 'A lane for each process, each operation from invocation to completion. An operation with an unknown outcome fades out, because it may take effect at any later time. Red: part of the anomaly. Filled red: the wrong reply.',
   rows: [], boxes: [],
   layout() {
     const [from, to] = reach(view.from, view.to);

@@ -145,7 +145,7 @@ const outages = {
 
 const latency = {
   title: 'Latency', height: 240, legend: OUTCOMES,
-  about: 'Every mark is an operation where it was invoked, on a logarithmic scale; in a short view it is as long as the operation was. Marked with a ring: operations of an anomaly. Click one to pin it.',
+  about: 'One dot for each operation, at its start, on a logarithmic scale. In a short view, the dot is as long as the operation. A ring marks the operations of an anomaly. Click an operation to pin it.',
   y(us) { const [low, high] = D.decades; return 6 + (this.height - 12) * (1 - (Math.log10(Math.max(1, us)) - low) / Math.max(1, high - low)); },
   draw(plot, axis) {
     plot.begin(axis ? 20 : 0);

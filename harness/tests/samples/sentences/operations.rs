@@ -19,7 +19,7 @@ pub(super) const KINDS: &[Kind] = &[
         is_true: reply_misses_earlier_operation,
     },
     Kind {
-        pattern: r"\(key (?<key>\S+)\)[:;] {node} had (?:(?<acknowledged>acknowledged)|still returned) the write at <at>",
+        pattern: r"\(key (?<key>\S+)\)[:;] {node} had (?:(?<acknowledged>acknowledged)|returned) the write at <at>",
         places: TERMINAL,
         is_true: write_was_last_seen,
     },

@@ -2,20 +2,15 @@
 //!
 //! While all nodes work, the others make up for what one disk loses. Here nobody can.
 
-use std::path::Path;
-
 use sandbox::disk::{self, Call, DiskCall, Means, Trap, Trouble};
 
 use crate::faults::bad_node::{BadNode, split};
-use crate::faults::damage::Written;
 use crate::faults::disk_faults::DISK_ERROR;
 use crate::faults::disk_full::DISK_FULL;
-use crate::faults::on_disk;
 use crate::faults::prelude::*;
-use crate::faults::rot::{self, Rot};
+use crate::faults::rot::Rot;
 use crate::faults::stage::Stage;
 use crate::faults::traps;
-use crate::faults::values::Files;
 use records::run::observation::Harm;
 
 word_enum! {
@@ -117,34 +112,4 @@ pub(super) async fn damaged_copy(stage: &mut Stage<'_>, rot: &Rot) -> Result<(),
         Some(sides) => rot.play(stage, &sides, &[sides.shared]).await,
         None => Ok(()),
     }
-}
-
-/// The same for a replay whose parameters are patterns: a bit flips in the newest file of the first pattern that has one.
-pub(super) async fn flipped_copy(stage: &mut Stage<'_>, files: &[Files]) -> Result<(), String> {
-    let Some(sides) = split(stage).await else {
-        return Ok(());
-    };
-    let shared = sides.shared;
-    let cluster = stage.cluster;
-    // The node may delete a file while it is read. Another pattern then gets its turn.
-    let (folder, rng) = (cluster.disks().of(shared).below(), &mut stage.rng);
-    let choose = |files| Written::choose(folder, files, rng).unwrap_or_default();
-    let patterns = files.iter().flat_map(|files| &files.0);
-    let written = on_disk(|| Vec::from_iter(patterns.flat_map(choose)));
-    if !rot::writes_follow(stage, &sides.first).await {
-        return Ok(());
-    }
-
-    stage.kill(&[shared]).await?;
-    let bit = stage.rng.random_range(0..8);
-    let flip = |folder: &Path| {
-        let kept = written.iter().find(|byte| byte.is_unchanged(folder));
-        kept.map(|byte| byte.damage(folder, bit))
-    };
-    let Some(bad) = BadNode::damage(stage, shared, flip)? else {
-        return Ok(());
-    };
-
-    rot::rely_on(stage, &sides.next, vec![bad]).await?;
-    stage.start(&[shared])
 }

@@ -24,7 +24,6 @@ use super::link_faults::effect_on;
 use super::prelude::*;
 use super::rot::Rot;
 use super::sequence::play_under_load;
-use super::values::Files;
 
 use super::stage::{self, Props, Stage};
 use cluster::deployment::actions::ADD_MEMBER;
@@ -245,9 +244,6 @@ struct LinkScenario {
     /// Damage that `damaged-copy` does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     rot: Option<Rot>,
-    /// A stored run may have these patterns in its place.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    files: Vec<Files>,
 }
 
 impl Injector for LinkScenario {
@@ -301,7 +297,6 @@ impl Injector for LinkScenario {
 
                 failing: failing.filter(|_| name == Script::BadDisk),
                 rot: (name == Script::DamagedCopy).then(|| Rot::new(promised.clone())),
-                files: Vec::new(),
             },
         }
     }
@@ -339,10 +334,8 @@ impl Injector for LinkScenario {
             Script::Blackout => return blackout::blackout(&mut stage).await,
             Script::CatchUp => return followers::catch_up(&mut stage).await,
             Script::DamagedCopy => {
-                return match &self.rot {
-                    Some(rot) => disks::damaged_copy(&mut stage, rot).await,
-                    None => disks::flipped_copy(&mut stage, &self.files).await,
-                };
+                let rot = self.rot.as_ref().ok_or("the parameter `rot` is missing")?;
+                return disks::damaged_copy(&mut stage, rot).await;
             }
             Script::LateMessages => return leaders::late_messages(&mut stage).await,
             Script::Majorities => return leaders::majorities(&mut stage).await,

@@ -123,7 +123,7 @@ impl<'a> Narrator<'a> {
             Event::Service => "Wait until the majority acknowledges a write".into(),
             Event::CatchUp => "Wait until the connected nodes have caught up".into(),
             Event::Message { number, from, to } => format!(
-                "Wait for new message number {number} from {} to {}, and hold it back during the next step",
+                "Wait for message {number} from {} to {}, not counting heartbeats, and hold it back during the next step",
                 self.node(from),
                 self.node(to)
             ),
