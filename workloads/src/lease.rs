@@ -14,6 +14,8 @@
 //! - If the reply to a revocation was lost, the lease may end at any time.
 //! - Late expiry is allowed during the load, because a new leader restarts the time to live. After the recovery, each
 //!   lease must [end](crate::eventually).
+//!
+//! Some holders renew at 90 to 120 % of the time to live. Such a renewal may find no lease, but if it succeeds, the key must still exist.
 
 use std::time::Duration;
 

@@ -1,4 +1,12 @@
 //! Decides whether a plan can have crash states, and gives it the load that they need.
+//!
+//! Most workloads soon overwrite what a state lacks, so the plan gets lasting writes. If the client pads values, they get 60 bytes
+//! unless the user names a size. The recording then recognizes the values in the files, and the replies that came before their
+//! value was durable are tested first. With any other client, replies are crash points all the same.
+//!
+//! In a library, every eighth lasting write has 9,000 or 70,000 bytes instead, so that values span pages and exceed 64 KiB. If the
+//! client lacks the verb `write`, every eighth `add` has such a size. `client.max_value_size` limits those sizes, and without that
+//! field all values have the same size.
 
 use sandbox::isolation::Wanted;
 

@@ -5,6 +5,10 @@
 //! their margins may take only a share of each round. A fault that overruns its round shortens the next round's faults.
 //!
 //! A failover can outlast its fault: a deposed master of Redis follows its successor only after 10 s. That time is disturbed too.
+//!
+//! The faults and their margins take about 40 % of `--time`, but a schedule keeps its times. In a cluster with one leader, a quiet
+//! period begins only when the old leader follows, or at most 30 s and the margin after the fault. After the last fault, the clients
+//! go on until the quiet time is 60 % of `--time` and a third of the run. They stop at most 30 s after `--time` or the last margin.
 
 use std::time::{Duration, Instant};
 

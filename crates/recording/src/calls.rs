@@ -1,4 +1,8 @@
 //! Describes a crash state for people: its calls, each kept or lost, and its damage to each disk.
+//!
+//! A description has the last twelve calls before the crash, after up to four earlier calls that the crash has lost. In a cluster,
+//! those are the calls of the node with the crash point or the loss. Each further node adds its last three calls, and its last
+//! creation, rename or removal before those. If nodes of the copy have crashed, only those nodes add calls.
 
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};

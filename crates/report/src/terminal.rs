@@ -1,4 +1,10 @@
 //! The verdict of a run as text on standard output.
+//!
+//! After a failure, the verdict leaves out what only follows from the failure, such as a recovery that was never checked.
+//!
+//! On a terminal, lines wrap between words, at the terminal's width or at `COLUMNS`. Commands and paths never wrap, and a crash state
+//! shows fewer calls than the page. If the command that repeats a failed run is wider than the terminal, a `--replay` of the run takes
+//! its place. In a log or a pipe without `COLUMNS`, the lines stay whole.
 
 use std::io::Write;
 use std::path::Path;

@@ -2,6 +2,10 @@
 //!
 //! The history is closed before the shell opens, and the cluster is [held](cluster::health::hold). So neither the time in
 //! the shell nor the user's requests reach the checks.
+//!
+//! With this flag, a sequence waits 200 ms before each step that ends a fault, so that the harness notices a wrong read in time. At
+//! the failure, the sequence takes no further step, and a fault that has ended just before is not injected again. A cluster that does
+//! not recover is held before the final reads, which could free a stuck node.
 
 use std::ffi::OsString;
 use std::path::PathBuf;

@@ -1,6 +1,9 @@
 //! Workload `watch`: transactions write and delete keys, and some clients watch the changes.
 //!
 //! Each reply to a transaction names its revision. So it is known which changes a watch must report.
+//!
+//! If a request for old revisions fails, the watcher searches for the oldest revision that the database still has. So with an action
+//! that compacts, some watches begin at exactly the compacted revision. That search takes about 3 s.
 
 mod clients;
 

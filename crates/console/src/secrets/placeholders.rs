@@ -2,6 +2,9 @@
 //!
 //! A plan has `--password=%ORDEAL_SECRET_PASSWORD%`, and only the programs of a run get the value. A replay takes the value from
 //! the environment variable of that name.
+//!
+//! If a flag or a command repeats a credential from a variable or from the system file, the placeholder names that variable or field,
+//! as in `%ORDEAL_SECRET_IN_JAVA_TOOL_OPTIONS%`. A replay then finds the value there by itself.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

@@ -2,6 +2,12 @@
 //!
 //! Like an operator, it takes the next node only when the cluster has recovered in its present mix of versions. Otherwise the
 //! next step could cure what the last step has broken.
+//!
+//! Before each step, the active faults end, all nodes must catch up, and a write must succeed. If these waits delay the upgrade, the
+//! run goes on without faults, for at most `recovers_within` after its `--time`.
+//!
+//! After a step that leaves an old leader, the action `transfer-leader` lets an upgraded node lead. Without that action, the leader
+//! is stopped until another node leads. With the order `leader-last`, the old leader gives way only just before its own turn.
 
 use std::iter::repeat_n;
 use std::path::{Path, PathBuf};

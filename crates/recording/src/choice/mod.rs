@@ -17,6 +17,10 @@
 //! A write is torn at the end of a 512-byte sector, between bytes that the write has changed. A write that begins
 //! just before the end of a sector is also torn there, within its header. At one point, only the six newest files, the six
 //! newest changes of names or attributes, and 32 pages and 32 writes of one file are lost alone.
+//!
+//! A quarter of the states tear a write, until every kind of file is covered. A record has its header in its first 16 bytes, so
+//! writes that can tear there are sought out. Removals of files come early too, also those of a recovery, because a removal
+//! destroys data.
 
 mod labels;
 mod points;

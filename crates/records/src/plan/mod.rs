@@ -1,6 +1,16 @@
 //! Plan of a run (`plan.json`). The harness decides it and writes it before it starts anything.
 //!
 //! A plan has a part for each party that chooses, and a field's part decides what happens to it when the run is done again.
+//!
+//! | part of `Plan` | chosen by | holds, for example | when a run is done again |
+//! |---|---|---|---|
+//! | `target` | the user | system, variant, binary, own flags | today's |
+//! | `contract` | the user | promises, `strict`, crash and disk model, skipped commands | today's; `--replay RUN` keeps the old one |
+//! | `stimulus` | the swarm, or the user | seed, size, time, load, template, faults, drawn settings, an experiment's change | remembered |
+//! | `origin` | Ordeal | version, labels, command, host name | new |
+//!
+//! The harness's `series::again` joins a stimulus with a target and a contract, for every replay and experiment. `stored.rs` here and
+//! the harness's `run/repeat_command.rs` name every field, so the compiler reports a field that lacks its place in `plan.json` or its flag.
 
 pub mod client_load;
 mod contract;

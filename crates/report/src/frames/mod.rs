@@ -1,4 +1,7 @@
 //! The frames of a failure: each step with the state that followed it. All outputs share this summary, and a page adds the rest.
+//!
+//! If the table is too long or too wide for the screen, the terminal keeps the steps around the first wrong frame, and the nodes
+//! to which the most has happened.
 
 pub(crate) mod page;
 #[cfg(test)]

@@ -3,6 +3,9 @@
 //! ```text
 //! account ─► lanes (what is shown) ─► layout (where) ─► svg
 //! ```
+//!
+//! To stay small, the picture shows only those steps of a transaction that touch the keys involved, and only the relevant element
+//! of a list with its neighbours.
 
 mod axis;
 mod lanes;

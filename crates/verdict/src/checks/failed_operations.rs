@@ -2,6 +2,9 @@
 //!
 //! `fail` claims that an operation never takes effect. A client that says so after a timeout, or after a
 //! repeated request, makes a correct database look broken. So the user must look at the client first.
+//!
+//! A failed delete never gets this hint, because every lost write could be explained by a delete that took effect after all. A key
+//! with more than 500,000 events may not get the hint either.
 
 use std::collections::{BTreeMap, BTreeSet};
 

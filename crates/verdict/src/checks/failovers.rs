@@ -9,6 +9,10 @@
 //! | one leader at a time | from the old leader's last reply as sole leader to the new leader's first reply as sole leader. A new term counts as a new leader. |
 //! | several leaders from the start, with terms, as with shards | from one reply of a node to its next, if the node began or ceased to lead, or leads in a new term |
 //! | no node ever claims to lead, or several leaders without terms | as long as any fault or action, because Ordeal cannot see which of them changed the leader |
+//!
+//! A change lasts until the old leader follows, because a deposed leader that reports the role of a candidate may still serve its
+//! clients. If all nodes have caught up before the final reads, a later change, such as a transfer by the harness, excuses nothing
+//! that happened under load.
 
 use std::collections::BTreeMap;
 use std::ops::Range;

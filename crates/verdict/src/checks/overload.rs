@@ -2,6 +2,9 @@
 //!
 //! The evidence is a measured delay of the harness or of a runnable node, during a missed deadline. The excuse is a doubt, so it
 //! never makes a run valid. It never covers a wrong answer or a crash.
+//!
+//! A second counts as overloaded if the harness or a runnable node waited for a CPU for over 30 % of that second. Waits for the
+//! machine's own disks count too. The load average and the database's own busy threads do not count.
 
 use std::ops::Range;
 

@@ -1,4 +1,12 @@
 //! The circumstances of a failure, and those without which it does not occur.
+//!
+//! These rules decide the fields of a known entry at their edges:
+//!
+//! - `needs`: a fault is over half a second after all faults are healed, all nodes answer, and they have one leader.
+//! - `after = "lost-quorum"`: a healthy core that was missing up to one failover time before the write counts too. Sequences have no
+//!   healthy core, so any step that was a fault in that time counts.
+//! - `files`: for a lost write, the damage must come after that write. Bytes that were written after its acknowledgement count only
+//!   if their loss can have destroyed older data, as a torn overwrite can.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -9,6 +9,9 @@
 //! | writes | A backup and some crash states get at least six. Every third write overwrites a key. |
 //! | tasks | After the writes, a crash state runs each maintenance task that has no target and no undo. After a short load, a restart comes before the tasks. |
 //! | restart | After the tasks, all nodes are killed and started, and the reads are repeated. This is left out if the system has repairs, or promises nothing after a kill. |
+//!
+//! Some copies get so many writes that a rare step, such as a checkpoint, happens again. A task such as a compaction can repair what
+//! a faulty recovery has left in the files, which is why a copy with few writes also restarts before the tasks.
 
 pub(super) mod backups;
 pub mod crash_states;

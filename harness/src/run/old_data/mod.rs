@@ -9,6 +9,9 @@
 //! keys. Both use transactions if they can, and read a key again by itself unless it is right. They end early at 500
 //! wrong keys. The first 250 keys, 250 changed ones, and all doubtful ones are read until their answers are final,
 //! whatever time that takes.
+//!
+//! During the workload, one client overwrites and deletes up to 25 old keys a second. The final reading gets as much time as the
+//! loading took, but at least 10 s, or 2 s in a swarm.
 
 mod ask;
 mod batch;

@@ -14,6 +14,9 @@
 //!
 //! The results have the form of a cluster's copies, so verdicts, keys and reports are those of any other run. A run without a
 //! failure is valid only if it has no [`Gap`].
+//!
+//! With `--dump`, the dumps are compared at all lines, or at a random sample of the lines if that takes more than a quarter of `--time`.
+//! The calls of the check are the second crash points. They get as many states as the first crashes, and at least 200.
 
 mod answer;
 mod controls;

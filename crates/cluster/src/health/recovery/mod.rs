@@ -6,6 +6,10 @@
 //!
 //! Some databases have several leaders on purpose, so that does not fail the check. Its sentence then names the nodes
 //! that claimed to lead at the same time.
+//!
+//! If the harness restarts a node during the wait, for example to add it as a member again, the limit starts anew, once for each
+//! node. After a partition of packet links, the limit grows by the length of the partition, at most by 120 s, because TCP may wait
+//! that long to retransmit. Overload extends the limit, at most to twice its length.
 
 pub mod writes;
 

@@ -3,6 +3,9 @@
 //! ```text
 //! steps (when each frame begins) ─► states (links, processes, statuses) + clients (reads, writes) ─► wrong
 //! ```
+//!
+//! Each step of a sequence or a scenario has a frame. Any other failure has a frame for the start and the end of the last three
+//! faults, and of all faults since the suspect. A step that began after the failure has no frame.
 
 mod clients;
 pub mod messages;

@@ -2,6 +2,13 @@
 //!
 //! After an error the program may exit as it likes, but the check must pass on its final files and on the crash states since
 //! the error. A check with a failed read may refuse its files, but must pass on what it leaves once the error is gone.
+//!
+//! - The check must pass on up to 40 crash states after each error.
+//! - If the error hits the second page of a write, or the disk fills up within a write, the program sees a short write.
+//! - The first 64 reads of file data fail in turn, in the program and in the check.
+//! - Each kind of call gets one error, and up to seven more while `--time` lasts.
+//! - A full disk gets free space again after five times the program's usual time and 2 s. A program that waits, as before a retry,
+//!   then has `--time` to end.
 
 mod kinds;
 mod rerun;
