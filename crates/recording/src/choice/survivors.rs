@@ -1,4 +1,7 @@
 //! The short, fixed list of the states that a crash point gets, and the changes that each of them loses.
+//!
+//! Some states come after an acknowledged write, and lose the files that the first start has left unsynced. Such a state fails like any
+//! other. In all other states those files stay durable, so that one such bug does not hide the others.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -15,6 +15,13 @@
 //!
 //! Each disk has its own range of inode numbers, because nodes share their System V IPC, and PostgreSQL takes its key
 //! from the inode of its data directory.
+//!
+//! Besides the differences from a real disk that `docs/limits.md` lists, these small ones remain:
+//!
+//! - Once a file was opened with `O_RDWR`, its holes count as data where a program has read them.
+//! - A directory can look deleted in `/proc` during its rename.
+//! - A removed file takes up space until its removal is durable.
+//! - While the disk stalls, a blocked `msync` or buffered `O_DSYNC` write also blocks other writes to the same file.
 
 mod append;
 mod attributes;

@@ -1,4 +1,14 @@
 //! Tells a program's own code from generated code and from other people's libraries.
+//!
+//! Unless the table `[coverage]` of the system file says otherwise:
+//!
+//! | | counts as own code |
+//! |---|---|
+//! | programs | the one under test, and others that a service with faults starts, if they listen on a socket or are larger than 2 MiB |
+//! | shared libraries | those that bear the program's name, its plug-ins, and those built beside it |
+//! | Go | all modules of the main module's owner, such as `go.etcd.io` or `github.com/minio` |
+//! | Rust | crates that come from no registry, or bear the program's name. In a stripped program: functions that can panic in a file of the project |
+//! | C, C++ | all but directories such as `deps`, `vendor` and `third_party`, and namespaces such as `boost` |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;

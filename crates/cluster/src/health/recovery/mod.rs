@@ -10,6 +10,10 @@
 //! If the harness restarts a node during the wait, for example to add it as a member again, the limit starts anew, once for each
 //! node. After a partition of packet links, the limit grows by the length of the partition, at most by 120 s, because TCP may wait
 //! that long to retransmit. Overload extends the limit, at most to twice its length.
+//!
+//! If an action that the cluster needs has failed, such as a repair, the action may be wrong, so a failed recovery is unknown. The
+//! recovery still fails if the action has worked earlier in the run, and is then refused three times while all nodes are up. A refused
+//! promotion never excuses a member that stays behind.
 
 pub mod writes;
 
