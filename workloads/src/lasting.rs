@@ -151,10 +151,12 @@ pub fn beside_checkers(
         && terms
             .promise
             .is_none_or(|model| model == Model::STRICT_SERIALIZABLE);
+    // A mix judges its own registers in any case.
+    let are_judged = reads_are_fresh || workload.name() == crate::mix::NAME;
     let mut of_writes = Register
         .checkers_allowing(terms, allowances)
         .pop()
-        .filter(|_| reads_are_fresh);
+        .filter(|_| are_judged);
 
     own.into_iter()
         .map(|of_workload| {

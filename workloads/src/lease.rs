@@ -273,7 +273,7 @@ impl Generator for Clients {
 }
 
 /// Returns the name and the time to live of a lease from the reply to a grant. `None` if it was not granted.
-fn granted(event: &Event) -> Option<(SmolStr, Duration)> {
+pub(crate) fn granted(event: &Event) -> Option<(SmolStr, Duration)> {
     let reply = event.value.as_array().filter(|_| event.kind == Kind::Ok)?;
     let ttl = Duration::from_millis(reply.get(1)?.as_u64()?);
     Some((reply[0].as_str()?.into(), ttl))

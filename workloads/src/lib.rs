@@ -52,6 +52,7 @@ pub mod lock;
 pub mod mix;
 pub mod native_lock;
 pub mod native_queue;
+pub mod observers;
 pub mod op;
 pub mod ordered;
 pub mod phantom;

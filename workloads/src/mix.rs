@@ -90,6 +90,19 @@ fn prefix(part: &dyn Workload) -> String {
     format!("{}-", part.name())
 }
 
+/// Returns the beginning of the keys of `part` in a run of `workload`. `None` if the run lacks that part.
+pub(crate) fn prefix_in(
+    workload: &dyn Workload,
+    part: &dyn Workload,
+    load: &Load,
+) -> Option<String> {
+    if workload.name() != NAME {
+        return (workload.name() == part.name()).then(String::new);
+    }
+    let has_part = parts(load).iter().any(|(one, _)| one.name() == part.name());
+    has_part.then(|| prefix(part))
+}
+
 impl Workload for Mix {
     crate::follows_load!();
 

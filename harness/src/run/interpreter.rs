@@ -132,9 +132,11 @@ pub struct Interpreter {
 
     callers: Vec<Caller>,
     free: VecDeque<usize>,
-    /// The workers from this number on do only what a fault orders. Those of one node only read, so open writes never keep
-    /// them busy. The others only write.
+    /// The workers from this number on run no load. The first of them are observers, and the rest do only what a fault
+    /// orders. Those of one node only read, so open writes never keep them busy. The others only write.
     first_reserve: usize,
+    /// Number of observers.
+    observers: usize,
     /// Ordered operations that wait for a free worker.
     ordered: VecDeque<Order>,
     totals: Arc<Totals>,
@@ -174,6 +176,7 @@ impl Interpreter {
             began,
             recorder,
             first_reserve: workers.len(),
+            observers: 0,
             callers: (workers.len() as u64..)
                 .take(call_slots)
                 .map(|process| Caller {
@@ -200,6 +203,13 @@ impl Interpreter {
     pub fn with_concurrency(mut self, count: usize) -> Interpreter {
         self.free.truncate(count);
         self.first_reserve = self.free.len();
+        self
+    }
+
+    /// Makes observers of the first `count` workers of the reserve. The generator sets their pace, whatever the rate is.
+    #[must_use]
+    pub fn with_observers(mut self, count: usize) -> Interpreter {
+        self.observers = count;
         self
     }
 
@@ -296,6 +306,10 @@ impl Interpreter {
         }
 
         let mut over = phase.until.is_some_and(|until| Instant::now() >= until);
+        if !over && !phase.is_final {
+            self.dispatch_observers(&mut phase);
+        }
+
         let bursts = self.bursts.filter(|_| phase.rate > 0.0 && !phase.is_open);
         let gathering =
             Duration::from_millis(bursts.map_or(0, |count| BURSTS_MS[count % BURSTS_MS.len()]));
@@ -358,6 +372,18 @@ impl Interpreter {
         None
     }
 
+    fn dispatch_observers(&mut self, phase: &mut Phase) {
+        let time = self.now();
+
+        for worker in self.first_reserve..self.first_reserve + self.observers {
+            if self.workers[worker].open.is_none()
+                && let Next::Invoke(request) = phase.generator.next(&Context { time, worker })
+            {
+                self.invoke(phase, worker, request, None);
+            }
+        }
+    }
+
     /// Begins the operations that a fault has ordered, whatever the rate is.
     fn dispatch_orders(&mut self, phase: &mut Phase) {
         self.ordered.retain(|order| !order.answer.is_closed());
@@ -390,7 +416,7 @@ impl Interpreter {
         phase: &mut Phase,
         fits: fn(&Request, Option<NodeId>) -> bool,
     ) {
-        for number in self.first_reserve..self.workers.len() {
+        for number in self.first_reserve + self.observers..self.workers.len() {
             let worker = &self.workers[number];
             let mut orders = self.ordered.iter();
             let position = orders.position(|order| fits(&order.request, worker.pinned));

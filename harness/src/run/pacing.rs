@@ -1,4 +1,4 @@
-//! Lets scenarios stop the workload for a while, and prolong it.
+//! Lets scenarios stop the workload for a while, and prolong it. Observers go on meanwhile.
 
 use std::sync::{Arc, Mutex};
 
@@ -23,6 +23,32 @@ impl Generator for UnlessQuiet {
     }
 
     fn update(&mut self, event: &Event) {
+        self.inner.update(event);
+    }
+}
+
+/// Generator that adds the cluster's observers to another one.
+pub(super) struct Observed {
+    pub(super) inner: Box<dyn Generator>,
+    pub(super) cluster: Arc<Cluster>,
+    /// Number of the first worker that observes.
+    pub(super) first_observer: usize,
+}
+
+impl Generator for Observed {
+    fn next(&mut self, context: &Context) -> Next {
+        let Some(number) = context.worker.checked_sub(self.first_observer) else {
+            return self.inner.next(context);
+        };
+        let serving = self.cluster.serving();
+        let is_quiet = serving.is_quiet();
+
+        let request = serving.observers().next(number, context.time, is_quiet);
+        request.map_or(Next::Pending, Next::Invoke)
+    }
+
+    fn update(&mut self, event: &Event) {
+        self.cluster.serving().observers().update(event);
         self.inner.update(event);
     }
 }

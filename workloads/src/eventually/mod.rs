@@ -130,7 +130,7 @@ fn resume(watch: &mut Op, reply: &Event) -> Option<u64> {
     let Op::Watch { from, .. } = watch else {
         return None;
     };
-    let last = reply.value.as_array()?.last()?[0].as_u64()?;
+    let last = crate::watch::last_revision(reply)?;
 
     (last >= *from).then(|| {
         *from = last.saturating_add(1);

@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
-use super::BRIEF;
+use super::{BRIEF, FIRST, PREFIX, last_revision};
 use crate::Load;
 use crate::draw::Keys;
 use crate::generator::{Context, Generator, Next, Open, Request};
@@ -20,9 +20,6 @@ const WATCHES: usize = 5;
 /// Number of failures in a row after which a worker gives up the changes that it has missed. Databases keep
 /// old changes only for some time.
 const FAILURES: u32 = 3;
-
-/// Revision of the first change. An empty store has revision 1.
-const FIRST: u64 = 2;
 
 /// Share of the transactions that create or delete a brief key.
 const OF_BRIEF_KEYS: f64 = 0.5;
@@ -200,7 +197,7 @@ impl Generator for Clients {
             let moves = self.rng.random_bool(0.2);
             moves.then(|| self.rng.random_range(1..=self.nodes))
         };
-        let prefix = "k".into();
+        let prefix = PREFIX.into();
         Next::Invoke(Request {
             op: Op::Watch { prefix, from },
             node,
@@ -224,10 +221,7 @@ impl Generator for Clients {
                     return;
                 };
                 if is_ok {
-                    let last = event
-                        .value
-                        .as_array()
-                        .and_then(|changes| changes.last()?[0].as_u64());
+                    let last = last_revision(event);
                     watcher.succeed(from, last, !self.stay && self.rng.random_bool(REWINDS));
                 } else {
                     watcher.fail(from, self.newest, !self.stay);

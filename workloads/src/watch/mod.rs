@@ -9,7 +9,7 @@ mod clients;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use checker::{AnomalyKind, Checker, History, Involved, Outcome, Valid, Verdict, Violation};
+use checker::{AnomalyKind, Checker, Event, History, Involved, Outcome, Valid, Verdict, Violation};
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
@@ -30,6 +30,17 @@ pub struct Watch;
 /// A delete whose reply is lost leaves no trace of its revision, so the check of transactions could not place it. These keys
 /// have transactions of their own, which only the watches judge.
 const BRIEF: &str = "k-brief-";
+
+/// Beginning of all watched keys.
+pub(crate) const PREFIX: &str = "k";
+
+/// Revision of the first change. An empty store has revision 1.
+pub(crate) const FIRST: u64 = 2;
+
+/// Returns the revision of the last change in the reply to a watch. `None` if the reply has no change.
+pub(crate) fn last_revision(reply: &Event) -> Option<u64> {
+    reply.value.as_array()?.last()?[0].as_u64()
+}
 
 /// Returns true for a key that the workload deletes, also in a mix.
 pub(crate) fn is_brief(key: &str) -> bool {

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Mutex, OnceLock};
+use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::Instant;
 
 use tokio::sync::watch;
+use workloads::observers::Observers;
 
 use crate::Cluster;
 use crate::health::orders::Orders;
@@ -19,6 +20,7 @@ use stdx::sync::lock;
 #[derive(Default)]
 pub struct Serving {
     pub orders: Orders,
+    observers: Mutex<Observers>,
     /// Why the cluster has not recovered from a fault that waited for that, and the beginning of the wait.
     unrecovered: OnceLock<(Problem, Instant)>,
     /// Beginning of the newest write that each node has acknowledged.
@@ -45,6 +47,11 @@ impl Serving {
     pub fn begin(&self, now: Instant) {
         self.has_begun.store(true, Relaxed);
         self.set_undisturbed_from(Some(now));
+    }
+
+    /// Returns the clients that go on while the workload is stopped.
+    pub fn observers(&self) -> MutexGuard<'_, Observers> {
+        lock(&self.observers)
     }
 
     /// Returns false while the cluster is prepared.

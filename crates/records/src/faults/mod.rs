@@ -9,6 +9,8 @@ pub mod schedule;
 pub mod sequence;
 mod table;
 
+use workloads::observers::Observers;
+
 use crate::plan::{Plan, Stimulus};
 
 pub use injected::{DamagedFile, cuts_ns, damaged_files, may_have_damaged, took_power};
@@ -112,6 +114,23 @@ impl Stimulus {
 }
 
 impl Plan {
+    /// Returns the clients that go on while a sequence or a scenario has stopped the workload.
+    pub fn observers(&self) -> Observers {
+        let mut faults = self.stimulus.nemesis.iter().map(|name| of(name));
+        let may_be_quiet = faults.any(|fault| fault.directs_clients || fault.is_scenario);
+        let Some(workload) = workloads::find(&self.stimulus.workload).filter(|_| may_be_quiet)
+        else {
+            return Observers::default();
+        };
+
+        let load = self.for_workload();
+        let mut observers = Observers::of(workload, &load);
+        if self.stimulus.plays_sequences() {
+            observers.add_readers(load.nodes);
+        }
+        observers
+    }
+
     /// Returns whether a fault of the run changes the members.
     pub fn changes_members(&self) -> bool {
         let mut faults = self.stimulus.nemesis.iter().map(|name| of(name));

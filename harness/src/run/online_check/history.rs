@@ -101,7 +101,10 @@ impl<'a> HistoryCheck<'a> {
                 let (began, history) = (Instant::now(), self.online.history());
                 let verdicts = self.checkers.iter().map(|one| one.check(history));
                 let worst = verdicts.max_by_key(|verdict| verdict.valid)?;
-                if worst.valid == Valid::Unknown && began.elapsed() > GIVE_UP {
+                // Beside sequences, the workload is undecided until it has run, but their writes are checked.
+                let is_hopeless =
+                    worst.valid == Valid::Unknown && !self.plan.stimulus.plays_sequences();
+                if is_hopeless && began.elapsed() > GIVE_UP {
                     self.checkers.clear();
                 }
                 Some(worst)

@@ -118,6 +118,7 @@ impl Clients {
         let interpreter =
             Interpreter::new(cluster.began(), recorder, workers, slots, totals.clone())
                 .with_concurrency(plan.stimulus.concurrency)
+                .with_observers(cluster.serving().observers().count())
                 .with_bursts(has_bursts)
                 .with_sessions(plan.checks_sessions())
                 .with_disks(
@@ -290,7 +291,8 @@ impl Clients {
     }
 }
 
-/// Returns the job channel of each worker, and the way in which it chooses nodes. The workers for the orders of sequences come last.
+/// Returns the job channel of each worker, and the way in which it chooses nodes. The workers of the load come first, then the
+/// observers, and then the workers for the orders of sequences.
 async fn start_workers(
     testbed: Testbed<'_>,
     runtime: &Handle,
@@ -321,6 +323,12 @@ async fn start_workers(
     for client in clients.iter_mut().flat_map(|(_, client)| client) {
         client.prepare().await;
     }
+
+    // Each request of an observer names its node, and the worker starts a client for that node.
+    let observers = (0..cluster.serving().observers().count())
+        .map(|_| (Pinning::FollowsLeader(NodeId(1)), None));
+    let first_observer = plan.stimulus.concurrency;
+    clients.splice(first_observer..first_observer, observers);
 
     // Most sequences never need these workers, so they start a client only for their first write.
     if has_orders {

@@ -13,7 +13,7 @@ use super::{Phases, TAIL, Testbed};
 use crate::run::after_heals::ReadsAfterHeals;
 use crate::run::calls::{Calls, Stage};
 use crate::run::online_check::{self, OnlineFindings};
-use crate::run::pacing::UnlessQuiet;
+use crate::run::pacing::{Observed, UnlessQuiet};
 use crate::run::sought::Sought;
 use crate::run::stop::when_unwritable;
 use crate::run::{early_stop, known_deadline, ticker};
@@ -290,16 +290,19 @@ fn generator(
             lasting::beside(inner, &load)
         };
     }
-    let generator = Box::new(UnlessQuiet {
+    inner = Box::new(UnlessQuiet {
         inner,
         cluster: testbed.cluster.clone(),
     });
 
     if plan.is_aimed() && !plan.stimulus.plays_sequences() {
-        ReadsAfterHeals::around(generator, workload, load, nemesis.clone())
-    } else {
-        generator
+        inner = ReadsAfterHeals::around(inner, workload, load, nemesis.clone());
     }
+    Box::new(Observed {
+        inner,
+        cluster: testbed.cluster.clone(),
+        first_observer: plan.stimulus.concurrency,
+    })
 }
 
 async fn heal(testbed: Testbed<'_>) {

@@ -4,6 +4,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use sandbox::process::own_cpu_time;
+use workloads::Workload as _;
+use workloads::register::Register;
 
 use super::clients::{Clients, Pace};
 use super::{TAIL, Testbed};
@@ -204,8 +206,14 @@ async fn wait(
 /// Lets the clients work until the verdict has enough operations, because a short sequence orders only a few. Returns
 /// true if they have worked.
 async fn complete_operations(testbed: Testbed<'_>, clients: &Clients) -> bool {
-    let least = testbed.workload().map_or(0, |workload| workload.least());
-    let rate = testbed.plan.stimulus.rate;
+    let stimulus = &testbed.plan.stimulus;
+    let rate = stimulus.rate;
+
+    // Only for registers and queues do the operations of sequences prove anything about the workload.
+    let mut least = testbed.workload().map_or(0, |workload| workload.least());
+    if stimulus.load.lasting_writes && stimulus.workload != Register.name() {
+        least += clients.totals().ok.load(Relaxed);
+    }
 
     let mut rounds = 0;
     while rounds < MOST_EXTRA_ROUNDS && clients.totals().ok.load(Relaxed) < least {

@@ -12,6 +12,7 @@ mod cast;
 mod clients;
 mod ending;
 mod generator;
+mod observers;
 mod player;
 mod waits;
 

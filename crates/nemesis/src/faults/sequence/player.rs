@@ -155,6 +155,7 @@ pub(super) async fn play<'a>(
 impl<'a> Player<'a> {
     async fn play_with_ending(&mut self, steps: &'a [Step]) -> Result<(), String> {
         self.stage.cluster.links().record_messages();
+        self.prepare_observers(steps).await;
         if !self.agrees(self.began, Duration::ZERO).await {
             lock(self.played).skipped = true;
             self.note_gap("the cluster was not ready for the sequence".into());
@@ -166,6 +167,7 @@ impl<'a> Player<'a> {
 
         self.take_steps(steps).await?;
         self.watch = None;
+        self.stage.cluster.serving().observers().end_steps();
         self.stage.step_log().set_position(None);
         if self.has_failed_to_recover() {
             return Ok(());
@@ -524,6 +526,7 @@ impl<'a> Player<'a> {
                 && cluster.processes().is_running(*node)
         });
 
+        self.observe_silent(&nodes);
         let deadline = Instant::now() + self.briefly();
         self.clients.read_newest(&nodes, deadline).await;
         self.refresh_statuses().await;
