@@ -8,19 +8,20 @@ mod cores;
 pub mod crash_states;
 mod ending;
 pub mod faults;
-mod lane;
 mod moments;
 pub mod needs;
 pub mod operator;
 mod pacing;
 pub mod portable;
 mod quiet_periods;
+mod rounds;
 pub mod schedule;
 pub mod sequences;
 mod standstills;
 pub mod support;
 pub mod swarm;
 mod tasks;
+mod track;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -37,10 +38,10 @@ use tokio::sync::{mpsc, watch};
 use crate::budget::Budget;
 use crate::faults::Parse as _;
 use crate::faults::{Active, Settings, Trace, View};
-use crate::lane::Lane;
 use crate::moments::Came;
 use crate::pacing::Pacing;
 use crate::quiet_periods::{QuietPeriods, Wait};
+use crate::track::Track;
 use cluster::Cluster;
 use cluster::deployment::Reports;
 use cluster::deployment::actions::Actions;
@@ -50,21 +51,23 @@ use records::faults::Family;
 use records::node::NodeId;
 use records::plan::layout::Layout;
 use records::plan::promises::Promises;
-use records::plan::{CrashModel, FaultPlan, FaultSpec, MaxDown, Plan, ScheduledFault, TimeLimits};
+use records::plan::{
+    Cadence, CrashModel, FaultPlan, FaultSpec, MaxDown, Plan, ScheduledFault, TimeLimits,
+};
 use records::run::injection::{Injection, LEFT_OUT};
 use stdx::sync::lock;
 
 /// Factors for the plan's interval. Each fault, and each pause before a fault, lasts the interval
 /// times a random factor from this range.
 const SPREAD: std::ops::Range<f64> = 0.2..1.6;
-/// Number of lanes at the classic cadence. Each lane injects one fault at a time.
-const LANES: usize = 2;
-/// Number of lanes at the fast and the aimed cadence.
-const FAST_LANES: usize = 4;
+/// Number of tracks at the classic cadence. Each track injects one fault at a time.
+const TRACKS: usize = 2;
+/// Number of tracks at the fast and the aimed cadence.
+const FAST_TRACKS: usize = 4;
 /// Time after the end of the faults in which a replayed task may still begin. The clients go on for that long.
 const LATE_TASKS: Duration = Duration::from_secs(1);
 
-/// Injector of faults. All lanes share it.
+/// Injector of faults. All tracks share it.
 pub struct Nemesis {
     cluster: Arc<Cluster>,
     leader_aware: bool,
@@ -197,7 +200,7 @@ impl Nemesis {
     /// returns.
     ///
     /// If the plan has a schedule, the nemesis injects exactly the faults in it. Otherwise it deals
-    /// the types of fault to the lanes. Faults of different types can then overlap. Faults of the
+    /// the types of fault to the tracks. Faults of different types can then overlap. Faults of the
     /// same type never do, because they may share a mechanism.
     pub async fn run(self: Arc<Self>, plan: &Plan, until: Instant, stop: watch::Receiver<bool>) {
         self.cluster.serving().begin(Instant::now());
@@ -215,6 +218,8 @@ impl Nemesis {
             // Only a panic makes a task fail, and `panics::forbid` ends the run for that.
             let _ =
                 tokio::spawn(self.play_sequences(plan.clone(), rng(plan, 0), until, stop)).await;
+        } else if plan.stimulus.cadence == Cadence::Deck && plan.stimulus.schedule.is_empty() {
+            let _ = tokio::spawn(self.play_rounds(plan.clone(), until, stop)).await;
         } else {
             self.inject_faults(plan, until, stop).await;
         }
@@ -234,8 +239,8 @@ impl Nemesis {
             let scheduled = self.clone().follow(entry, rng, began, until, stop.clone());
             tasks.push(tokio::spawn(scheduled));
         }
-        let mut lanes = vec![Vec::new(); if plan.is_fast() { FAST_LANES } else { LANES }];
-        let count = lanes.len();
+        let mut tracks = vec![Vec::new(); if plan.is_fast() { FAST_TRACKS } else { TRACKS }];
+        let count = tracks.len();
         let specs = plan.stimulus.specs();
         let drawn = specs.iter().filter(|_| plan.stimulus.schedule.is_empty());
         let drawn = drawn.filter_map(|spec| self.settings(spec));
@@ -268,11 +273,11 @@ impl Nemesis {
                 .nemesis
                 .iter()
                 .position(|name| name == spec.name());
-            lanes[position.unwrap_or(0) % count].push(spec);
+            tracks[position.unwrap_or(0) % count].push(spec);
         }
-        for (number, specs) in lanes.into_iter().enumerate() {
-            let lane = Lane::new(self.clone(), plan, specs, rng(plan, number));
-            tasks.push(tokio::spawn(lane.run(until - for_last, stop.clone())));
+        for (number, specs) in tracks.into_iter().enumerate() {
+            let track = Track::new(self.clone(), plan, specs, rng(plan, number));
+            tasks.push(tokio::spawn(track.run(until - for_last, stop.clone())));
         }
         for task in tasks {
             // Only a panic makes a task fail, and `panics::forbid` ends the run for that.
@@ -571,18 +576,6 @@ impl Nemesis {
         self.note_disturbance();
         self.write("heal", &injection);
         let had_effect = injection.effect.is_some();
-        let mut names = vec![injection.fault.clone()];
-        if faults::record(&injection.fault)
-            .scenarios
-            .contains(&&*injection.shape)
-        {
-            names.push(format!("{}:{}", injection.fault, injection.shape));
-        }
-        for name in names {
-            self.cluster
-                .behaviour()
-                .note(|seen| *seen.kinds.faults.entry(name).or_default() |= had_effect);
-        }
         if had_effect && self.is_task(&injection.fault) {
             let name = injection.fault.clone();
             self.cluster
@@ -657,7 +650,7 @@ impl Nemesis {
     }
 }
 
-/// Returns the random numbers of the lane or the scheduled fault with this number.
+/// Returns the random numbers of the track or the scheduled fault with this number.
 fn rng(plan: &Plan, number: usize) -> StdRng {
     StdRng::seed_from_u64(plan.stimulus.seed.wrapping_add(0x6e65_6d00 + number as u64))
 }

@@ -12,7 +12,7 @@ use cluster::Cluster;
 use cluster::health::behaviour::Cue;
 use records::node::NodeId;
 
-/// Time after which a lane looks for a new leader or a cue again.
+/// Time after which a track looks for a new leader or a cue again.
 const LOOK: Duration = Duration::from_millis(5);
 
 /// Event that ends a pause before a fault.

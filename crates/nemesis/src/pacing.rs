@@ -19,14 +19,14 @@ const LOOK: Duration = Duration::from_millis(20);
 /// Rests in seconds, in turn, for servers of which nothing shows when they serve again.
 const BLIND_RESTS: [u64; 4] = [2, 8, 4, 16];
 
-/// Pace that all lanes share.
+/// Pace that all tracks share.
 pub(super) struct Pacing {
     has_clients: bool,
     shortest_rest: Duration,
     longest_rest: Duration,
     /// Time of the last heal of a fault that ended nodes.
     healed: std::sync::Mutex<Option<Instant>>,
-    /// A lane holds it during a rest, so that the others rest too.
+    /// A track holds it during a rest, so that the others rest too.
     streak: Mutex<Streak>,
 }
 
@@ -38,7 +38,7 @@ struct Streak {
 
 impl Pacing {
     pub(super) fn new(plan: &Plan) -> Pacing {
-        // Aimed lanes leave the clients enough time by themselves.
+        // Aimed tracks leave the clients enough time by themselves.
         let needs_rest = !(plan.has_clients() && plan.is_aimed());
 
         Pacing {

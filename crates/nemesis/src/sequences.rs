@@ -76,20 +76,22 @@ impl Nemesis {
 
         let specs = plan.stimulus.specs();
         let drawn = specs.iter().filter(|_| plan.stimulus.schedule.is_empty());
-        let all = Vec::from_iter(drawn.filter_map(|spec| self.settings(spec)));
+        let all = Vec::from_iter(drawn.filter_map(|spec| Some((spec, self.settings(spec)?))));
 
-        for settings in all.iter().cycle() {
+        for (spec, settings) in all.iter().cycle() {
             let lasts = settings.fault.least_time;
             if Instant::now() >= until || !self.may_play(&stop) {
                 return;
             }
 
             let drawn = (None, Came::default());
-            self.inject(settings, drawn, lasts, &mut rng, until + lasts, &mut stop)
+            let had_effect = self
+                .inject(settings, drawn, lasts, &mut rng, until + lasts, &mut stop)
                 .await;
             if !self.remember_last_sequence() {
                 return;
             }
+            self.note_turn(spec, true, had_effect);
         }
     }
 

@@ -1,4 +1,4 @@
-//! An operator's tasks: the actions that are no repairs. At the aimed cadence they take turns in a lane of their own.
+//! An operator's tasks: the actions that are no repairs. At the aimed cadence they take turns in a track of their own.
 //!
 //! Two tasks at a time would mostly wait for each other's locks, and a failure could not be traced to one of them.
 
@@ -10,8 +10,8 @@ use rand::rngs::StdRng;
 use tokio::sync::watch;
 
 use super::faults::Settings;
-use super::lane::Deck;
 use super::moments::Came;
+use super::track::Rotation;
 use super::{Nemesis, SPREAD, sleep};
 use records::node::NodeId;
 use records::plan::{FaultSpec, Plan};
@@ -27,7 +27,7 @@ const SUCCEEDS_WITHIN: Duration = Duration::from_secs(8);
 /// With this interval, maintenance comes about once a second.
 const LONGEST_MAINTENANCE_INTERVAL: Duration = Duration::from_secs(4);
 
-/// Returns the time scale of a lane that has only a library's maintenance. Even a short run then has about eight tasks.
+/// Returns the time scale of a track that has only a library's maintenance. Even a short run then has about eight tasks.
 pub(super) fn maintenance_interval(plan: &Plan) -> Duration {
     (plan.stimulus.time / 2).min(LONGEST_MAINTENANCE_INTERVAL)
 }
@@ -70,38 +70,44 @@ impl Nemesis {
         until: Instant,
         mut stop: watch::Receiver<bool>,
     ) {
-        let mut deck = Deck::new(tasks);
+        let mut rotation = Rotation::new(tasks);
         let mut took = Duration::ZERO;
 
-        while let Some(task) = deck.deal(&mut rng) {
-            // A task may stop the service, and the next one has work only after new writes.
-            let ended = Instant::now();
-            while self.has_clients && !self.cluster.serving().has_served_since(ended) {
-                if !sleep(LOOK, until, &mut stop).await {
-                    return;
-                }
-            }
-
-            let pause = interval.max(took).mul_f64(rng.random_range(SPREAD)) / HASTE;
-            if !sleep(pause, until, &mut stop).await {
+        while let Some(task) = rotation.deal(&mut rng) {
+            let turn = self.run_task(&task, interval, &mut took, &mut rng, until, &mut stop);
+            let Some(had_effect) = turn.await else {
                 return;
-            }
-
-            let began = Instant::now();
-            let lasts = interval.mul_f64(rng.random_range(SPREAD));
-            let had_effect = self
-                .inject(
-                    &task,
-                    (None, Came::default()),
-                    lasts,
-                    &mut rng,
-                    until,
-                    &mut stop,
-                )
-                .await;
-            took = began.elapsed();
-            deck.dealt(task, had_effect);
+            };
+            rotation.dealt(task, had_effect);
         }
+    }
+
+    /// Runs a task after a pause, which follows from the time that the last task `took`. Returns whether the task had an
+    /// effect, or `None` if the time of the faults is over.
+    pub(super) async fn run_task(
+        &self,
+        task: &Settings,
+        interval: Duration,
+        took: &mut Duration,
+        rng: &mut StdRng,
+        until: Instant,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Option<bool> {
+        // A task may stop the service, and the next one has work only after new writes.
+        let ended = Instant::now();
+        while self.has_clients && !self.cluster.serving().has_served_since(ended) {
+            sleep(LOOK, until, stop).await.then_some(())?;
+        }
+
+        let pause = interval.max(*took).mul_f64(rng.random_range(SPREAD)) / HASTE;
+        sleep(pause, until, stop).await.then_some(())?;
+
+        let began = Instant::now();
+        let lasts = interval.mul_f64(rng.random_range(SPREAD));
+        let undrawn = (None, Came::default());
+        let had_effect = self.inject(task, undrawn, lasts, rng, until, stop).await;
+        *took = began.elapsed();
+        Some(had_effect)
     }
 
     /// Waits until another task has had its effect, or for [`SUCCEEDS_WITHIN`].

@@ -369,6 +369,9 @@ impl Execution<'_> {
         let mut old_keys = OldKeys::of(plan, cluster);
         if let Some(old_keys) = &mut old_keys {
             old_keys.loads_within = self.earlier.loads_within;
+            if self.earlier.discards_old_data {
+                old_keys.keep_no_copy();
+            }
         }
 
         let phases = Phases {

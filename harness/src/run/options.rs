@@ -13,12 +13,11 @@ use crate::run::sought::Sought;
 use cluster::os::environment::Variables;
 use console::secrets;
 use nemesis::support;
-use nemesis::swarm::{Swarm, Usage};
+use nemesis::swarm::Swarm;
 use records::faults::Capability;
 use records::plan::Plan;
 use records::plan::replication::Replication;
-use records::run::seen::{self, Earlier, Kinds, Seen};
-use records::series::tried::Tried;
+use records::run::seen::Earlier;
 use stdx::files;
 use verdict::checks::slo::Slo;
 use verdict::failures::Known;
@@ -130,40 +129,12 @@ impl RunOptions {
                 swarm.earlier.kinds.functions.clear();
             }
             swarm.earlier.loads_within = swarm.load_limit(&options.plan);
+            swarm.earlier.discards_old_data = !swarm.reuses_old_data();
             options.earlier = Some(swarm.earlier);
         }
         options.plan.stimulus.seed = seed;
         options.plan.origin.command = options.command.of_run(&options.plan);
         options
-    }
-
-    /// Lets the swarm learn from the episode in `folder`, and returns what that has tried. `None` if it failed only because
-    /// it was too small, so that it says nothing about the database.
-    pub fn learn(&mut self, folder: &Path, usage: Usage) -> Option<Tried> {
-        let plan: Option<Plan> = records::read_json(&folder.join(records::PLAN)).ok();
-        let Some((swarm, plan)) = self.swarm.as_mut().zip(plan) else {
-            return Some(Tried::default());
-        };
-
-        let seen: Option<Seen> = records::read_json(&folder.join(seen::FILE)).ok();
-        let tried = seen
-            .as_ref()
-            .map(|seen| swarm.note_tried(&plan, &seen.kinds));
-        let is_too_small = swarm.learn(&plan, seen, usage);
-
-        (!is_too_small).then(|| tried.unwrap_or_default())
-    }
-
-    /// Lets the swarm learn only which faults the episode in `folder` injected. The times of a stopped episode would mislead.
-    pub fn learn_faults(&mut self, folder: &Path) {
-        let seen: Option<Seen> = records::read_json(&folder.join(seen::FILE)).ok();
-
-        if let Some((swarm, seen)) = self.swarm.as_mut().zip(seen) {
-            swarm.earlier.kinds.add(Kinds {
-                faults: seen.kinds.faults,
-                ..Kinds::default()
-            });
-        }
     }
 
     /// Lets the episodes of a swarm share the results of slow setups, until the result of this call is dropped.

@@ -9,6 +9,7 @@ use console::exit::{self, RunVerdict};
 use nemesis::swarm::{Swarm, Usage};
 use records::run::seen::{self, Seen};
 use records::series::record::{Purpose, Record};
+use records::series::tried::Tried;
 use verdict::findings::Avoidance;
 
 /// Time that a run needs beyond its plan, until one has measured it.
@@ -79,22 +80,20 @@ impl Draws {
         }
     }
 
-    /// Returns the swarm, if it measures the database and fits its episodes to it.
-    pub fn fitted_swarm(&self) -> Option<&Swarm> {
-        self.options.swarm.as_ref().filter(|swarm| swarm.measures())
+    /// Returns the swarm, if there is one.
+    pub fn swarm(&self) -> Option<&Swarm> {
+        self.options.swarm.as_ref()
     }
 
     /// Returns the highest rate of the next episodes, if timeouts have lowered it.
     pub fn rate_limit(&self) -> Option<f64> {
-        let swarm = self
-            .fitted_swarm()
-            .filter(|swarm| !swarm.given.contains("rate"))?;
+        let swarm = self.swarm().filter(|swarm| !swarm.given.contains("rate"))?;
         swarm.profile.capacity.limit()
     }
 
     /// Returns true if the next run must measure the database, alone.
     pub fn needs_survey(&self) -> bool {
-        self.fitted_swarm().is_some_and(Swarm::needs_survey)
+        self.swarm().is_some_and(Swarm::needs_survey)
     }
 
     /// Returns true if the next run is the first attempt at a survey.
@@ -110,20 +109,10 @@ impl Draws {
     /// Returns true if the machine carries one more episode. Other runs go one at a time.
     pub fn has_room(&self, slot: &Slot) -> bool {
         slot.running.is_empty()
-            || self.options.swarm.as_ref().is_some_and(|swarm| {
-                let is_users_choice = swarm.given.contains("jobs");
-                let sharers = swarm.other_swarms + 1;
-                let running = slot.running.len() * if is_users_choice { 1 } else { sharers };
-
-                (is_users_choice || !slot.is_crowded)
-                    && swarm.has_room(running, slot.since_last_start, slot.idle_cpus)
+            || self.swarm().is_some_and(|swarm| {
+                (swarm.jobs.is_some() || !slot.is_crowded)
+                    && swarm.has_room(slot.running.len(), slot.since_last_start, slot.idle_cpus)
             })
-    }
-
-    /// Returns false if the job has a heavy load, for which other runs must end first.
-    pub fn has_cores_for(&self, job: &Job, slot: &Slot) -> bool {
-        self.fitted_swarm()
-            .is_none_or(|swarm| swarm.has_cores_for(&job.options.plan, slot.running.len()))
     }
 
     /// Returns true if a plan of this length is likely to end within `left`.
@@ -139,7 +128,7 @@ impl Draws {
     /// Returns a time for the first episode after the survey, whose overhead may have been that of a first start.
     pub fn after_survey(&self, left: Duration) -> Option<Duration> {
         let time = Duration::from_secs(left.as_secs() / 4).min(self.options.plan.stimulus.time);
-        let is_first = self.fitted_swarm().is_some() && self.around.is_some() && !self.has_searched;
+        let is_first = self.swarm().is_some() && self.around.is_some() && !self.has_searched;
 
         (is_first && time >= AROUND).then_some(time)
     }
@@ -147,7 +136,7 @@ impl Draws {
     /// Returns the shortest plan that can give a verdict.
     pub fn shortest(&self) -> Duration {
         let time = self.options.plan.stimulus.time;
-        self.fitted_swarm()
+        self.swarm()
             .map_or(time, |swarm| swarm.profile.least().min(time))
     }
 
@@ -155,7 +144,7 @@ impl Draws {
     pub fn longest(&self, left: Duration) -> Option<Duration> {
         let time = self.options.plan.stimulus.time;
 
-        match self.fitted_swarm() {
+        match self.swarm() {
             Some(swarm) if swarm.given.contains("time") => Some(swarm.fit(left)?.min(time)),
             Some(swarm) => swarm.fit(left),
             None => self.fits(time, left).then_some(time),
@@ -176,12 +165,9 @@ impl Draws {
             }
         }
 
-        let swarm = options.swarm.as_ref();
-        let recipe = swarm.and_then(|swarm| swarm.recipe(seed, &options.plan));
-
         Job {
             avoids,
-            theme: recipe.map(|recipe| recipe.theme),
+            deck: options.swarm.as_ref().and_then(Swarm::next_deck),
             name,
             position,
             purpose: if self.needs_survey() {
@@ -196,14 +182,8 @@ impl Draws {
 
     /// Notes that the run which [`Draws::job`] has just returned begins.
     pub fn job_begins(&mut self, job: &Job) {
-        if let Some((swarm, theme)) = self.options.swarm.as_mut().zip(job.theme) {
-            let risked: Vec<_> = self
-                .avoids
-                .iter()
-                .filter(|finding| !job.avoids.contains(&finding.id))
-                .map(|finding| &finding.needs)
-                .collect();
-            swarm.begins(theme, &job.options.plan, &risked);
+        if let Some((swarm, deck)) = self.options.swarm.as_mut().zip(job.deck.as_ref()) {
+            swarm.begins(deck, &job.options.plan);
         }
     }
 
@@ -213,41 +193,39 @@ impl Draws {
         self.has_surveyed |= job.purpose == Purpose::Survey;
         record.avoided.clone_from(&job.avoids);
 
-        if let Some(swarm) = &mut self.options.swarm {
-            let plan = &job.options.plan;
-            let read = |_| {
-                records::read_json::<Seen>(&outcome.folder.join(seen::FILE))
-                    .ok()?
-                    .old_data
-            };
-            let effort = plan.stimulus.load.preload.and_then(read);
-            swarm.profile.old_data.ended(plan, outcome.took, effort);
+        let plan = &job.options.plan;
+        let seen: Option<Seen> = records::read_json(&outcome.folder.join(seen::FILE)).ok();
 
-            if let Some(theme) = job.theme {
-                let faults = record.figures.as_ref().map(|figures| &figures.faults[..]);
-                record.tried.faults = swarm.ended(theme, plan, faults.unwrap_or_default());
+        if let Some(swarm) = &mut self.options.swarm {
+            record.tried = seen.as_ref().map_or_default(|seen| Tried::new(&seen.kinds));
+            if let Some((dealt, advance)) = swarm.ended(plan, seen.as_ref(), outcome.usage) {
+                record.dealt = Some(dealt);
+                record.tried.cards = advance;
             }
 
             // The old data did not fit. If the swarm has drawn it, later episodes get less, so the database is not dead.
+            let effort = seen.as_ref().and_then(|seen| seen.old_data);
             if !record.has_worked() && effort.is_some_and(|effort| effort.has_failed) {
                 self.dead += u32::from(swarm.load_limit(plan).is_none());
                 return Some(record);
             }
         }
 
-        let was_stopped = outcome.interrupted || outcome.cut_short.is_some();
-        if was_stopped {
-            self.options.learn_faults(&outcome.folder);
+        // The times of a stopped episode would mislead.
+        if outcome.interrupted || outcome.cut_short.is_some() {
             return Some(record);
         }
 
         // A database may refuse to be a single node with a panic. It is a crash only if a single node has worked.
-        self.has_worked_alone |= record.has_worked() && job.options.plan.layout().size() == 1;
-        if record.start_crashes.is_empty() || !self.has_worked_alone {
-            let tried = self
-                .options
-                .learn(&outcome.folder, usage(&record, outcome))?;
-            record.tried.add(&tried);
+        self.has_worked_alone |= record.has_worked() && plan.layout().size() == 1;
+        let has_crashed = !record.start_crashes.is_empty() && self.has_worked_alone;
+        let has_begun = outcome.folder.join(records::PLAN).exists();
+        if let Some(swarm) = &mut self.options.swarm
+            && has_begun
+            && !has_crashed
+            && swarm.learn(plan, seen, usage(&record, outcome))
+        {
+            return None;
         }
 
         if record.has_worked() {
@@ -263,7 +241,7 @@ impl Draws {
         // A system file that has passed the survey works, so a busy machine is the likely cause of a failed start
         // without a crash.
         self.dead += 1;
-        let has_passed_survey = self.fitted_swarm().is_some() && !self.needs_survey();
+        let has_passed_survey = self.swarm().is_some() && !self.needs_survey();
         record.is_stray_failed_start = record.reported == RunVerdict::Aborted(exit::UNAVAILABLE)
             && has_passed_survey
             && !self.is_dead();

@@ -58,8 +58,6 @@ pub struct Episodes<O> {
     pub draws: Draws,
     /// Receiver of the results.
     pub observer: O,
-    /// Number and length of the episodes, if they are known beforehand.
-    pub split: Option<(u32, Duration)>,
     /// Number of episodes that have begun and not ended.
     pub running: u32,
     /// The time limit.
@@ -89,7 +87,6 @@ impl<O: Observer> Episodes<O> {
         grace += plan.time_for_last_commands();
 
         Ok(Episodes {
-            split: options.swarm.as_ref().and_then(|swarm| swarm.split(time)),
             budget: Budget::soft(time, grace),
             draws: Draws::new(options),
             observer,
@@ -111,13 +108,6 @@ impl<O: Observer> Episodes<O> {
         } else {
             slack(options)
         };
-
-        // Episodes of a fixed number have a fixed length, and their starts and checks come on top.
-        if let Some((count, length)) = self.split {
-            let is_in_time =
-                worked.as_secs() == 0 || worked + length <= self.budget.planned + slack;
-            return (self.begun < count && is_in_time).then_some(options.plan.stimulus.time);
-        }
 
         // One run with a verdict begins in any case.
         let is_owed = self.begun <= u32::from(!self.is_punctual);
@@ -160,9 +150,6 @@ impl<O: Observer> Source for Episodes<O> {
         let seed = swarm::seed(self.draws.options.plan.stimulus.seed, self.begun);
         let name = format!("episode {}", self.begun + 1);
         let mut job = self.draws.job(name, 0, seed, longest);
-        if !self.draws.has_cores_for(&job, slot) {
-            return None;
-        }
 
         self.begun += 1;
         self.running += 1;
@@ -201,7 +188,7 @@ impl<O: Observer> Source for Episodes<O> {
         if job.purpose == Purpose::Survey
             && let Some(swarm) = self
                 .draws
-                .fitted_swarm()
+                .swarm()
                 .filter(|swarm| !swarm.needs_survey())
                 .cloned()
         {

@@ -65,7 +65,7 @@ pub fn job_of(
         purpose: follow_up.purpose,
         is_alone: follow_up.is_alone,
         avoids: Vec::new(),
-        theme: None,
+        deck: None,
         options,
     })
 }

@@ -24,12 +24,12 @@ use serde::de::DeserializeOwned;
 
 use crate::run::options::RunOptions;
 use crate::scheduler::{Deadline, Outcome, Scheduler, Series, fitting_jobs, short_jobs};
-use cluster::deployment::recipe::Theme;
 use cluster::os::cpu::Sample;
 use console::exit::Error;
 use nemesis::swarm::Usage;
 use records::plan::Stimulus;
 use records::run::build::Build;
+use records::series::dealt::DeckName;
 use records::series::journal::Journal;
 use records::series::record::{Purpose, Record};
 
@@ -58,8 +58,8 @@ pub struct Job {
     pub is_alone: bool,
     /// IDs of the findings whose needs its plan leaves out.
     pub avoids: Vec<String>,
-    /// Its theme, if a swarm has drawn one.
-    pub theme: Option<Theme>,
+    /// Its deck, if a swarm has dealt its faults.
+    pub deck: Option<DeckName>,
     /// Its plan and options.
     pub options: RunOptions,
 }
@@ -73,7 +73,7 @@ impl Job {
             purpose: Purpose::Search,
             is_alone: false,
             avoids: Vec::new(),
-            theme: None,
+            deck: None,
             options,
         }
     }

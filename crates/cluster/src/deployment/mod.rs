@@ -11,7 +11,6 @@ mod profile;
 pub mod programs;
 mod protocols;
 mod queries;
-pub mod recipe;
 pub mod storage;
 pub mod suite;
 pub mod white_box;

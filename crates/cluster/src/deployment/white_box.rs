@@ -8,9 +8,8 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
-use crate::deployment::recipe::{Recipe, Theme};
 pub use records::built_in::PlantedBug;
-use records::plan::FaultSpec;
+use records::faults::Facts;
 
 /// Database whose insides the harness knows. Its nodes record events for the white-box check, and proxies can
 /// select the frames between them by kind.
@@ -27,12 +26,9 @@ pub trait WhiteBox: Debug + Sync {
     fn corruptible_byte(&self, data: &Path, draw: u64) -> Option<(PathBuf, u64)>;
     /// Returns the cluster sizes for the swarm. One that is there twice is drawn twice as often.
     fn sizes(&self) -> Vec<u16>;
-    /// Returns the recipes of the swarm with their shares of the time. Some themes exist only for this database.
-    fn recipes(&self) -> Vec<(Recipe, u32)>;
-    /// Draws the flags of all nodes for a theme. `given` has the flags that are set already, which come last.
-    fn draw_flags(&self, theme: Theme, given: &[String], rng: &mut StdRng) -> Vec<String>;
-    /// Fits the fault of a theme that it has added to these flags.
-    fn fit(&self, spec: FaultSpec, flags: &[String], rng: &mut StdRng) -> FaultSpec;
+    /// Draws the flags of all nodes for a cluster that gets these faults. `given` has the flags that are set already, which
+    /// come last.
+    fn draw_flags(&self, faults: &[&Facts], given: &[String], rng: &mut StdRng) -> Vec<String>;
     /// Returns the time of a failover with these flags.
     fn failover(&self, flags: &[String]) -> Duration;
 }

@@ -6,14 +6,21 @@ use std::time::Duration;
 
 use rand::rngs::StdRng;
 
-use super::{corruptible, planted_bugs, recipes, varied};
-use cluster::deployment::recipe::{Recipe, Theme};
+use super::{corruptible, planted_bugs, scenario_flags, varied};
 use cluster::deployment::white_box::{PlantedBugs, WhiteBox};
 use records::built_in;
-use records::plan::FaultSpec;
+use records::faults::{Facts, SCENARIO};
 
 /// Shortest election timeout of a node without that flag.
 const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
+
+/// Returns the shortest election timeout that these flags set.
+fn election_timeout(flags: &[String]) -> Option<Duration> {
+    let range = (flags.iter()).find_map(|flag| flag.strip_prefix("--election-timeout="))?;
+    let (shortest_ms, _) = range.strip_suffix("ms")?.split_once('-')?;
+
+    shortest_ms.parse().ok().map(Duration::from_millis)
+}
 
 /// Insides of `node`.
 #[derive(Debug)]
@@ -45,30 +52,21 @@ impl WhiteBox for Insides {
         sizes.filter_map(|size| u16::try_from(*size).ok()).collect()
     }
 
-    fn recipes(&self) -> Vec<(Recipe, u32)> {
-        recipes::all()
-    }
-
-    fn draw_flags(&self, theme: Theme, given: &[String], rng: &mut StdRng) -> Vec<String> {
-        match theme {
-            Theme::Frames => {
-                varied::flags(&varied::of_groups(recipes::FLAGS, given, rng), false, rng)
-            }
-            Theme::Cores => {
-                let mut flags = varied::flags(given, false, rng);
-                flags.retain(|flag| given.contains(flag) || !built_in::voids_liveness(flag));
-                flags
-            }
-            _ => varied::flags(given, theme == Theme::Clocks, rng),
+    fn draw_flags(&self, faults: &[&Facts], given: &[String], rng: &mut StdRng) -> Vec<String> {
+        if faults.iter().any(|fault| fault.name == SCENARIO.name) {
+            return varied::flags(&varied::of_groups(scenario_flags::FLAGS, given, rng), rng);
         }
-    }
 
-    fn fit(&self, spec: FaultSpec, flags: &[String], rng: &mut StdRng) -> FaultSpec {
-        recipes::fit(spec, flags, rng)
+        // The store is known to stand still without its protections.
+        let mut flags = varied::flags(given, rng);
+        if faults.iter().any(|fault| fault.tests_service) {
+            flags.retain(|flag| given.contains(flag) || !built_in::voids_liveness(flag));
+        }
+        flags
     }
 
     fn failover(&self, flags: &[String]) -> Duration {
         // The longest election timeout is usually twice the shortest.
-        2 * recipes::election_timeout(flags).unwrap_or(USUAL_ELECTION_TIMEOUT)
+        2 * election_timeout(flags).unwrap_or(USUAL_ELECTION_TIMEOUT)
     }
 }

@@ -8,7 +8,7 @@ mod corruptible;
 mod client;
 mod insides;
 mod planted_bugs;
-mod recipes;
+mod scenario_flags;
 mod varied;
 
 use std::collections::BTreeMap;

@@ -59,14 +59,12 @@ fn chance(name: &str, rng: &mut StdRng) -> bool {
 }
 
 /// Draws the flags of all nodes. `given` has the flags that the user set, which come last.
-/// With `leases` the leader serves reads on a lease.
-pub(super) fn flags(given: &[String], leases: bool, rng: &mut StdRng) -> Vec<String> {
+pub(super) fn flags(given: &[String], rng: &mut StdRng) -> Vec<String> {
     let timeout = draw("election-timeout", rng);
     let heartbeat = timeout / draw("heartbeats", rng).max(2);
     let (check_quorum, sticky) = (chance("check-quorum", rng), chance("stickiness", rng));
-    let (check_quorum, sticky) = (check_quorum || leases, sticky || leases);
     // Without these two a lease protects nothing, and the node refuses it.
-    let leases = leases || chance("lease-reads", rng) && check_quorum && sticky;
+    let leases = chance("lease-reads", rng) && check_quorum && sticky;
     let drift = draw("lease-drift", rng);
     let pre_vote = chance("pre-vote", rng);
     let membership = ["single", "joint"][usize::from(chance("joint-membership", rng))];
@@ -137,11 +135,7 @@ mod tests {
 
     fn drawn(seed: u64, given: &[&str]) -> Vec<String> {
         let given: Vec<String> = given.iter().map(ToString::to_string).collect();
-        flags(
-            &given,
-            seed.is_multiple_of(5),
-            &mut StdRng::seed_from_u64(seed),
-        )
+        flags(&given, &mut StdRng::seed_from_u64(seed))
     }
 
     #[test]

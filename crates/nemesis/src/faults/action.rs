@@ -8,7 +8,6 @@ use records::plan::FaultPlan;
 /// The record of every action.
 pub static ACTION: Fault = Fault {
     facts: &facts::ACTION,
-    swarm: Weights::new(2, 8),
     admits,
     ..Fault::of::<Act>()
 };

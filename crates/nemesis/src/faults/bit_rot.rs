@@ -15,7 +15,6 @@ use records::faults::damage::{self, Damage, DamagePatterns};
 /// The fault `bit-rot`.
 pub const BIT_ROT: Fault = Fault {
     facts: &facts::BIT_ROT,
-    swarm: Weights::USUAL.theme(Theme::Disks, 5),
     settings: &[
         TARGETS,
         Setting::new("files", Kind::Files, "")

@@ -13,7 +13,6 @@ use super::prelude::*;
 /// The fault `clock-rate`.
 pub const CLOCK_RATE: Fault = Fault {
     facts: &facts::CLOCK_RATE,
-    swarm: Weights::USUAL.theme(Theme::Clocks, 3),
     settings: &[
         TARGETS,
         // With this default, a fast and a slow clock differ by less than 10 percent. Leases

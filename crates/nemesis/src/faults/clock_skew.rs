@@ -12,7 +12,6 @@ use super::prelude::*;
 /// The fault `clock-skew`.
 pub const CLOCK_SKEW: Fault = Fault {
     facts: &facts::CLOCK_SKEW,
-    swarm: Weights::USUAL.theme(Theme::Clocks, 2),
     settings: &[
         TARGETS,
         Setting::new("by", Kind::Time, "").about("how far the clock moves, drawn for each node"),

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The fault `clock-strobe`.
 pub const CLOCK_STROBE: Fault = Fault {
     facts: &facts::CLOCK_STROBE,
-    swarm: Weights::USUAL.theme(Theme::Clocks, 1),
     settings: &[
         TARGETS,
         Setting::new("by", Kind::Time, "0.05-100s").about("how far the clock moves"),

@@ -20,7 +20,6 @@ use records::run::observation::Harm;
 /// The fault `crash-point`.
 pub const CRASH_POINT: Fault = Fault {
     facts: &facts::CRASH_POINT,
-    swarm: Weights::new(2, 2).theme(Theme::Disks, 3),
     settings: &[
         TARGETS,
         Setting::new("phase", Kind::Words(Phase::WORDS), "")

@@ -67,7 +67,6 @@ word_enum! {
 /// The fault `disk-error` fails one call with EIO.
 pub const DISK_ERROR: Fault = Fault {
     facts: &facts::DISK_ERROR,
-    swarm: Weights::USUAL.theme(Theme::Disks, 1),
     settings: &[
         TARGETS,
         Setting::new("call", Kind::Words(Call::WORDS), "").about("what fails"),
@@ -145,7 +144,6 @@ impl OfDisk for Slow {
 /// The fault `disk-stall` lets no sync return.
 pub const DISK_STALL: Fault = Fault {
     facts: &facts::DISK_STALL,
-    swarm: Weights::USUAL.theme(Theme::Disks, 1),
     trace: Trace::Impairs(HalfWorking::StalledDisk),
     ..on_disks::<Stalls>()
 };

@@ -14,7 +14,6 @@ use super::prelude::*;
 /// The fault `disk-full`.
 pub const DISK_FULL: Fault = Fault {
     facts: &facts::DISK_FULL,
-    swarm: Weights::USUAL.theme(Theme::Disks, 3),
     is_exclusive: true,
     trace: Trace::Visible,
     ..Fault::of::<DiskFull>()

@@ -30,10 +30,7 @@ pub const EVICT: Fault = Fault {
         facts::KILL.name,
         facts::MEMBERSHIP.name,
     ],
-    swarm: Weights {
-        is_solitary: true,
-        ..Weights::new(0, 0).theme(Theme::Members, 2)
-    },
+    is_solitary: true,
     settings: &[
         Setting::new("side", Kind::Words(SIDES), "")
             .about("the nodes that stay with the leader; learners have just lost their votes"),

@@ -7,7 +7,6 @@ use console::counts::counted;
 /// The fault `flaky`.
 pub const FLAKY: Fault = Fault {
     facts: &facts::FLAKY,
-    swarm: Weights::new(1, 1),
     settings: &[
         TARGETS,
         DIRECTION,

@@ -21,7 +21,7 @@ use super::values::kinds;
 pub const HANDOVER: Fault = Fault {
     facts: &facts::HANDOVER,
     includes: &[facts::PARTITION.name],
-    swarm: Weights::new(10, 1),
+    is_solitary: true,
     settings: &[
         Setting::new("shared", Kind::Words(Shared::WORDS), "")
             .about("what happens to the nodes that belong to both majorities"),

@@ -10,7 +10,6 @@ use super::prelude::*;
 /// The fault `hold`.
 pub const HOLD: Fault = Fault {
     facts: &facts::HOLD,
-    swarm: Weights::new(2, 2).theme(Theme::Messages, 2),
     settings: &[
         TARGETS,
         DIRECTION,

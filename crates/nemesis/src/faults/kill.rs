@@ -11,14 +11,12 @@ use super::process_faults::{CatchUp, HANG, RESTART};
 /// The fault `kill`.
 pub const KILL: Fault = Fault {
     facts: &facts::KILL,
-    swarm: Weights::new(6, 4),
     ..ending::<Kill>()
 };
 
 /// The fault `power-loss`.
 pub const POWER_LOSS: Fault = Fault {
     facts: &facts::POWER_LOSS,
-    swarm: Weights::new(2, 1).theme(Theme::Disks, 3),
     settings: POWER_SETTINGS,
     ..ending::<PowerLoss>()
 };

@@ -9,7 +9,6 @@ use console::counts::counted;
 /// The fault `latency`.
 pub const LATENCY: Fault = Fault {
     facts: &facts::LATENCY,
-    swarm: Weights::new(0, 2).theme(Theme::Messages, 1),
     settings: &[
         TARGETS,
         DIRECTION,

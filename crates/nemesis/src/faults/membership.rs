@@ -24,10 +24,6 @@ const BACK: Duration = Duration::from_secs(5);
 /// The fault `membership`.
 pub const MEMBERSHIP: Fault = Fault {
     facts: &facts::MEMBERSHIP,
-    swarm: Weights {
-        risky: Some(Move::WORDS[Move::FewVoters as usize]),
-        ..Weights::new(0, 4).theme(Theme::Members, 1)
-    },
     settings: &[Setting::new("shape", Kind::Words(Move::WORDS), "").about(
         "what changes; churn asks for changes all the time, few-voters makes most nodes learners",
     )],

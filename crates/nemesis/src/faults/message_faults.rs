@@ -12,7 +12,6 @@ use console::counts::counted;
 /// The fault `corrupt` flips one bit in single messages. Frame checksums must detect it.
 pub const CORRUPT: Fault = Fault {
     facts: &facts::CORRUPT,
-    swarm: Weights::USUAL.theme(Theme::Messages, 1),
     acts_on_packets: false,
     settings: &settings("1-20%"),
     ..on_links::<Share<Corrupt>>()
@@ -21,7 +20,6 @@ pub const CORRUPT: Fault = Fault {
 /// The fault `duplicate` delivers single messages twice.
 pub const DUPLICATE: Fault = Fault {
     facts: &facts::DUPLICATE,
-    swarm: Weights::new(0, 2).theme(Theme::Messages, 3),
     settings: &settings("5-80%"),
     ..on_links::<Share<Duplicate>>()
 };
@@ -29,7 +27,6 @@ pub const DUPLICATE: Fault = Fault {
 /// The fault `loss` drops single messages. Connections stay open.
 pub const LOSS: Fault = Fault {
     facts: &facts::LOSS,
-    swarm: Weights::USUAL.theme(Theme::Messages, 2),
     settings: &settings("5-50%"),
     ..on_links::<Share<Loss>>()
 };
@@ -37,7 +34,6 @@ pub const LOSS: Fault = Fault {
 /// The fault `reorder` lets later messages overtake earlier ones.
 pub const REORDER: Fault = Fault {
     facts: &facts::REORDER,
-    swarm: Weights::new(0, 2).theme(Theme::Messages, 2),
     settings: &settings("5-50%"),
     ..on_links::<Share<Reorder>>()
 };

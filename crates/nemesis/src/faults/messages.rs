@@ -14,7 +14,6 @@ use super::values::Frames;
 /// The fault `messages`.
 pub const MESSAGES: Fault = Fault {
     facts: &facts::MESSAGES,
-    swarm: Weights::new(3, 4).theme(Theme::Messages, 4),
     settings: &[
         TARGETS,
         DIRECTION,

@@ -13,7 +13,6 @@ const RESETS: f64 = 0.125;
 /// The fault `partition`.
 pub const PARTITION: Fault = Fault {
     facts: &facts::PARTITION,
-    swarm: Weights::new(6, 4),
     settings: &[
         Setting::new("shape", Kind::Words(Split::WORDS), "").about("who is cut off from whom"),
         Setting::new("cut", Kind::Cut, "")

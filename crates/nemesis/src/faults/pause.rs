@@ -7,7 +7,6 @@ use console::counts::counted;
 pub const PAUSE: Fault = Fault {
     facts: &facts::PAUSE,
     trace: Trace::Clean,
-    swarm: Weights::new(4, 4).theme(Theme::Clocks, 3),
     settings: &[TARGETS, PROGRAM],
     ..Fault::of::<OnProgram<Pause>>()
 };

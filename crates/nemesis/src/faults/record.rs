@@ -1,10 +1,10 @@
-//! The record of a fault: how the nemesis and the swarm draw and inject it.
+//! The record of a fault: how the nemesis draws and injects it.
 
 use std::ops::Deref;
 use std::time::Duration;
 
 use crate::faults::injector::{AnyInjector, Injector};
-use crate::faults::{SERVICE, Setting, Settings, TARGETS, Theme, View};
+use crate::faults::{SERVICE, Setting, Settings, TARGETS, View};
 use records::faults::half_working::HalfWorking;
 use records::faults::{self as facts, Facts};
 
@@ -15,8 +15,8 @@ use records::faults::{self as facts, Facts};
 pub struct Fault {
     /// Its facts, which the readers of a run need too.
     pub facts: &'static Facts,
-    /// How often the swarm draws it.
-    pub swarm: Weights,
+    /// Whether it has several steps, and other faults would only keep it from reaching the last step.
+    pub is_solitary: bool,
     /// Settings that a user can choose. The first one can be given without its name.
     pub settings: &'static [Setting],
     /// Whether a fault of links also acts on packet links, where the harness does not reassemble TCP streams.
@@ -55,7 +55,7 @@ impl Fault {
     pub(super) const fn of<S: Injector>() -> Fault {
         Fault {
             facts: &facts::ACTION,
-            swarm: Weights::USUAL,
+            is_solitary: false,
             settings: &[TARGETS],
             acts_on_packets: true,
             least_time: Duration::ZERO,
@@ -92,48 +92,4 @@ pub enum Trace {
     Clean,
     /// The targets of the fault half work in this way.
     Impairs(HalfWorking),
-}
-
-/// Weights of a fault in the choices of the swarm. A weight of 0 means never.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Weights {
-    /// As the first fault of an episode. That is one which often makes another node the leader, or interrupts what it
-    /// does, because most bugs show only when leaders change.
-    pub first: u32,
-    /// As a later fault. It is higher for those that change the order of events, or the members.
-    pub later: u32,
-    /// As the second fault of an episode with this theme.
-    pub theme: Option<(Theme, u32)>,
-    /// Whether other faults would only keep it from acting, so that its episodes have none.
-    pub is_solitary: bool,
-    /// Value of its first setting that leaves few copies of the data. Only episodes that harm no disk may draw it.
-    pub risky: Option<&'static str>,
-}
-
-impl Weights {
-    /// The weights of most faults.
-    pub const USUAL: Weights = Weights::new(0, 1);
-
-    /// Returns the weights of a fault that belongs to no theme.
-    pub const fn new(first: u32, later: u32) -> Weights {
-        Weights {
-            first,
-            later,
-            theme: None,
-            is_solitary: false,
-            risky: None,
-        }
-    }
-
-    /// Puts the fault into the foreground of a theme.
-    pub const fn theme(mut self, theme: Theme, weight: u32) -> Weights {
-        self.theme = Some((theme, weight));
-        self
-    }
-
-    /// Returns the weight in episodes with this theme.
-    pub fn in_theme(self, theme: Theme) -> u32 {
-        let own = self.theme.filter(|(own, _)| *own == theme);
-        own.map_or(0, |(_, weight)| weight)
-    }
 }

@@ -34,7 +34,6 @@ use records::plan::layout::FaultClass;
 /// The fault `request-point`.
 pub const REQUEST_POINT: Fault = Fault {
     facts: &facts::REQUEST_POINT,
-    swarm: Weights::new(1, 2),
     settings: &[
         TARGETS.about("the servers at which it waits"),
         Setting::new("means", Kind::Words(Means::WORDS), "").about("what happens to the request"),

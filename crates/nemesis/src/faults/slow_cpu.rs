@@ -9,7 +9,6 @@ use records::faults::half_working::HalfWorking;
 /// The fault `slow-cpu`.
 pub const SLOW_CPU: Fault = Fault {
     facts: &facts::SLOW_CPU,
-    swarm: Weights::USUAL.theme(Theme::Clocks, 1),
     settings: &[
         TARGETS,
         Setting::new("runs", Kind::Percent, "5-50%").about("the share of time in which they run"),

@@ -15,7 +15,6 @@ use stdx::sync::lock;
 pub const BIT_FLIP: Fault = Fault {
     facts: &facts::BIT_FLIP,
     includes: &[facts::KILL.name],
-    swarm: Weights::new(0, 2).theme(Theme::Disks, 3),
     is_exclusive: true,
     ..Fault::of::<Spoiled<BitFlip>>()
 };

@@ -84,6 +84,10 @@ pub(super) fn failover(view: &View, settings: &Settings, rng: &mut StdRng) -> Du
     let measured = measured.map(|time| time.max(SHORTEST_FAILOVER));
 
     let chosen = settings.time(FAILOVER.name, rng);
+
+    // The swarm's estimate comes from a cluster with other timeouts.
+    let chosen =
+        chosen.map(|time| time.max(measured.filter(|_| view.follower_aware).unwrap_or(time)));
     chosen.or(declared).or(measured).unwrap_or(USUAL_FAILOVER)
 }
 

@@ -8,7 +8,6 @@ use super::prelude::*;
 /// The fault `swizzle`.
 pub const SWIZZLE: Fault = Fault {
     facts: &facts::SWIZZLE,
-    swarm: Weights::new(1, 1),
     settings: &[
         TARGETS,
         Setting::new("how", Kind::Words(Way::WORDS), "").about("what is done to each"),

@@ -15,7 +15,6 @@ const END_WITHIN: Duration = Duration::from_secs(1);
 /// The fault `sync-error`.
 pub const SYNC_ERROR: Fault = Fault {
     facts: &facts::SYNC_ERROR,
-    swarm: Weights::new(0, 2).theme(Theme::Disks, 2),
     is_exclusive: true,
     settings: &[TARGETS, process_faults::RESTART],
     ..Fault::of::<SyncError>()

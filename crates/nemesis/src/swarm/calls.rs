@@ -6,20 +6,13 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use super::Swarm;
-use super::theme::Turn;
+use super::lanes::Row;
+use super::{Swarm, one};
 use crate::faults;
 use cluster::deployment::suite::Template;
 use records::faults::Capability;
 use records::plan::Plan;
 use records::run::calls::Prefix;
-
-/// Numbers of parallel drivers.
-const AT_ONCE: [u8; 6] = [1, 2, 3, 4, 4, 8];
-/// The same if only requests fail. One fails at a time, so more drivers would mostly add cost.
-const BESIDE_REQUESTS: [u8; 4] = [1, 2, 2, 3];
-/// Chances of a driver to be left out of an episode.
-const LEFT_OUT: [f64; 3] = [0.0, 0.5, 0.5];
 
 impl Swarm {
     /// Draws the commands into the plan, apart from what the user chose.
@@ -30,15 +23,16 @@ impl Swarm {
         let template = Template::choose(&self.templates, with_all_skips, rng)?;
 
         let needs = |name: &String| faults::record(name).needs;
-        let at_once: &[u8] = match &plan.stimulus.nemesis[..] {
-            [only] if needs(only) == Capability::Requests => &BESIDE_REQUESTS,
-            _ => &AT_ONCE,
+        let at_once = match &plan.stimulus.nemesis[..] {
+            // One request fails at a time, so more drivers would mostly add cost.
+            [only] if needs(only) == Capability::Requests => one([1, 2, 3], rng),
+            _ => one([1, 2, 4, 8], rng),
         };
 
         let load = plan.stimulus.commands.as_mut()?;
         load.template = Some(template.name.clone());
         if !is_given {
-            load.at_once = *at_once.choose(rng)?;
+            load.at_once = at_once;
         }
 
         // A check may read the files of any command, and would blame the database for one that is left out.
@@ -55,15 +49,18 @@ impl Swarm {
             ))
         });
 
-        let chance = *LEFT_OUT.choose(rng)?;
+        // In half of the episodes, one driver stays and each other driver runs on a coin flip.
+        let leaves_out: bool = rng.random();
         let kept = drivers.choose(rng);
         let left_out = drivers
             .iter()
-            .filter(|name| Some(*name) != kept && rng.random_bool(chance));
+            .filter(|name| Some(*name) != kept && leaves_out && rng.random());
         load.skipped.extend(left_out.cloned());
 
         // A last command may destroy what another one would check. They take turns, so that a short swarm runs each.
-        let kept = Turn::of(plan.stimulus.seed).in_shifting_cycle(&last);
+        let episodes: u32 = Row::all().map(|row| self.clusters_of(row)).sum();
+        let turn = episodes as usize + usize::from(!self.needs_survey());
+        let kept = last.iter().cycle().nth(turn % last.len().max(1));
         load.skipped
             .extend(last.iter().filter(|name| Some(*name) != kept).cloned());
         Some(())

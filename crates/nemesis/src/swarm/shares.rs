@@ -1,239 +1,160 @@
-//! Divides the time of a swarm among its themes. The theme that is furthest behind its share comes next.
+//! Divides the CPU time among the lanes and their decks, and decides whether the machine carries another episode.
 //!
-//! Shares count time and not episodes, because an episode of scenarios lasts as long as three others.
+//! The lane that is furthest behind its share comes next, and in that lane the deck that is furthest behind. Counting
+//! clusters instead would favour the clusters that cost most.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
-
 use super::Swarm;
-use super::episode::main_fault;
-use super::theme::usual;
-use crate::faults::{DISK_ERROR, MEMBERSHIP, REQUEST_POINT};
-use cluster::deployment::recipe::{Recipe, Theme};
-use records::plan::Plan;
+use super::lanes::{LANES, Lane, Load, Row};
+use super::profile::{Usage, cores};
 
-/// Each theme with its weight for a cluster, and for a single server.
-///
-/// Most databases leave no evidence, so it takes a certain order of faults until clients see anything. That is why
-/// scenarios find the most. A single server has no such order: it fails by its disk, or by a race.
-const SHARES: [(Theme, u32, u32); 18] = [
-    (Theme::Scenarios, 36, 0),
-    (Theme::CatchUps, 0, 0),
-    (Theme::Disks, 26, 14),
-    (Theme::Breadth, 8, 8),
-    (Theme::Members, 12, 0),
-    (Theme::Cores, 10, 0),
-    (Theme::InterruptedTasks, 8, 10),
-    (Theme::Tasks, 6, 22),
-    (Theme::Failpoints, 7, 7),
-    (Theme::CrashPoints, 6, 10),
-    (Theme::Errors, 6, 14),
-    (Theme::Handovers, 5, 0),
-    (Theme::Schedule, 4, 0),
-    (Theme::Load, 2, 10),
-    (Theme::All, 2, 3),
-    (Theme::Clocks, 2, 0),
-    (Theme::Messages, 2, 0),
-    (Theme::Requests, 70, 70),
-];
+/// Share of the machine that the episodes may use on average. The rest is for peaks, such as starts and checks.
+const BUSY: f64 = 0.8;
+/// Most episodes for each core. More clusters would mostly make each other miss their timeouts.
+const PER_CORE: usize = 5;
+/// Time from the start of a cluster until its load shows in the idle time of the machine.
+const LOAD_SHOWS: Duration = Duration::from_secs(3);
 
-/// The weights that differ beside sequences, which cut links, end nodes and change members in a certain order, but never
-/// damage, fill or fail a disk, and test no crash states. A node writes a received snapshot only in a catch-up, so those crash
-/// states need episodes of their own.
-const BESIDE_SEQUENCES: [(Theme, u32); 6] = [
-    (Theme::Disks, 80),
-    (Theme::CatchUps, 36),
-    (Theme::Errors, 20),
-    (Theme::Scenarios, 18),
-    (Theme::Members, 3),
-    (Theme::Breadth, 5),
-];
-
-/// Factor for the share of [`Theme::Breadth`] while kinds of fault are untried.
-const URGENCY: u32 = 10;
-
-/// Number of faults without any request after which requests get no more time.
-const BLIND_WAITS: u32 = 8;
-
-/// Mixed into the seed, so that this choice is independent of the others.
-const SALT: u64 = 0x0074_6865_6d65;
-
-/// The time that the episodes so far have had.
+/// The CPU time of the episodes so far.
 #[derive(Clone, Debug, Default)]
 pub struct Shares {
-    /// Seconds that each theme has had, divided by its weight at that time.
-    themes: BTreeMap<Theme, f64>,
-    /// Planned time of the episodes under load that have tested crash states, and of those that have not.
-    with_states: Duration,
-    without_states: Duration,
+    /// The total of each deck's ended episodes.
+    used: BTreeMap<&'static str, Usage>,
+    /// The running episodes, by their seeds.
+    pub(super) running: BTreeMap<u64, Hand>,
+}
+
+/// A running episode.
+#[derive(Clone, Debug)]
+pub(super) struct Hand {
+    pub(super) deck: &'static str,
+    /// Keys of its cards and of its workload.
+    pub(super) keys: BTreeSet<String>,
+    /// The cores that it is expected to use, for its planned time.
+    pub(super) cores: f64,
+    pub(super) time: Duration,
+}
+
+impl Shares {
+    pub(super) fn add(&mut self, deck: &'static str, usage: Usage) {
+        let used = self.used.entry(deck).or_default();
+        used.time += usage.time;
+        used.cpu_time += usage.cpu_time;
+    }
+
+    /// Returns the CPU seconds of a deck. A running episode counts with its expected cost.
+    fn cpu_s(&self, row: Row) -> f64 {
+        let ended = self
+            .used
+            .get(row.key())
+            .map_or_default(|used| used.cpu_time);
+        let running = self.running.values().filter(|hand| hand.deck == row.key());
+        let expected_s: f64 = running
+            .map(|hand| hand.cores * hand.time.as_secs_f64())
+            .sum();
+        ended.as_secs_f64() + expected_s
+    }
 }
 
 impl Swarm {
-    /// Returns the recipe for the episode of a seed. `None` for the survey.
-    pub fn recipe(&self, seed: u64, base: &Plan) -> Option<Recipe> {
+    /// Returns the deck of the next episode. `None` for the survey, and if no deck applies.
+    pub(super) fn next_row(&self) -> Option<Row> {
         if self.needs_survey() {
             return None;
         }
 
-        if self.are_sequences_due() {
-            return Some(usual(Theme::Sequences));
-        }
-        if self.measures() && !self.untried_basics().is_empty() {
-            return Some(usual(Theme::Breadth));
-        }
-        if !self.next_actions().is_empty() {
-            return Some(usual(Theme::Actions));
-        }
-        if let Some(theme) = self.untried_early_theme() {
-            return Some(usual(theme));
-        }
-        Some(self.furthest_behind(seed, base))
+        let lanes = LANES.iter().filter(|lane| self.has_decks(lane));
+        let lane = least(lanes, |lane| {
+            let cpu_s: f64 = lane.rows().map(|row| self.shares.cpu_s(row)).sum();
+            cpu_s / f64::from(self.share_of(lane))
+        })?;
+
+        // A night on a slow database has fewer episodes than decks, so each night begins with the decks that had the fewest.
+        let mut rows = Vec::from_iter(lane.rows().filter(|row| self.applies(*row)));
+        rows.sort_by_key(|row| self.clusters_of(*row));
+        least(rows.into_iter(), |row| {
+            self.shares.cpu_s(row) / f64::from(row.deck.parts)
+        })
     }
 
-    /// Returns a theme whose first episode a short swarm must not leave to chance. Most databases handle errors worse than
-    /// crashes, and a crash during a catch-up worse than other crashes.
-    fn untried_early_theme(&self) -> Option<Theme> {
-        let is_untried = |theme: &Theme| !self.shares.themes.contains_key(theme);
-
-        [Theme::Errors, Theme::CatchUps]
-            .into_iter()
-            .filter(is_untried)
-            .find(|theme| self.measures() && self.can_act(*theme))
+    fn has_decks(&self, lane: &'static Lane) -> bool {
+        lane.rows().any(|row| self.applies(row))
     }
 
-    /// Returns the recipes that can act, each with its share of the time.
-    fn recipes(&self, plan: &Plan) -> Vec<(Recipe, u32)> {
-        let mut recipes = match self.white_box {
-            Some(white_box) => self.with_untried_kinds(white_box.recipes()),
-            None => self.usual_recipes(plan),
-        };
-        recipes.retain(|(recipe, weight)| *weight > 0 && self.can_act(recipe.theme));
-        recipes
-    }
-
-    /// Gives the share of [`Theme::All`] to the untried kinds of fault, while there are any.
-    fn with_untried_kinds(&self, mut recipes: Vec<(Recipe, u32)>) -> Vec<(Recipe, u32)> {
-        for (recipe, _) in &mut recipes {
-            if recipe.theme == Theme::All && self.has_untried_kinds() {
-                recipe.theme = Theme::Breadth;
-                recipe.alone = 0.0;
-                recipe.scheduled = 0.0;
-            }
-        }
-        recipes
-    }
-
-    fn usual_recipes(&self, plan: &Plan) -> Vec<(Recipe, u32)> {
-        // Only transactions are likely to go wrong under load alone.
-        let is_of_transactions = |name: &String| ["append", "wr"].contains(&name.as_str());
-        let has_transactions = plan.has_clients() && self.workloads.iter().any(is_of_transactions);
-        let has_untried_kinds = self.has_untried_kinds();
-
-        let weighted = |(theme, in_cluster, alone)| {
-            let beside_sequences = BESIDE_SEQUENCES.iter().find(|(other, _)| *other == theme);
-            let share = match beside_sequences {
-                Some((_, share)) if self.plays_sequences() => *share,
-                _ if self.is_cluster() => in_cluster,
-                _ => alone,
-            };
-            let weight = match theme {
-                Theme::Load if !has_transactions => 1,
-                // A slow database would spend a whole short night on this.
-                Theme::Breadth if has_untried_kinds && !plan.limits().is_slow() => URGENCY * share,
-                // These repeat the favourites among the same kinds.
-                Theme::All | Theme::Clocks | Theme::Messages if has_untried_kinds => 0,
-                _ => share,
-            };
-            (usual(theme), weight)
-        };
-        SHARES.map(weighted).into()
-    }
-
-    fn furthest_behind(&self, seed: u64, base: &Plan) -> Recipe {
-        let mut rng = StdRng::seed_from_u64(seed ^ SALT);
-
-        // A night on a slow database has fewer episodes than themes. This jitter of about two episodes lets each
-        // night begin with other themes, in proportion to their shares.
-        let jitter_s = (8 * self.profile.least() + 2 * self.profile.extra()).as_secs_f64();
-
-        let due = self.recipes(base).into_iter().map(|(recipe, weight)| {
-            let had = self
-                .shares
-                .themes
-                .get(&recipe.theme)
-                .copied()
-                .unwrap_or(0.0);
-            (
-                recipe,
-                had + rng.random_range(0.0..jitter_s) / f64::from(weight),
-            )
-        });
-        due.min_by(|left, right| left.1.total_cmp(&right.1))
-            .map_or(usual(Theme::All), |(recipe, _)| recipe)
-    }
-
-    /// Returns true if an episode may test crash states.
-    ///
-    /// They test the disk of one node, and take up to half of their episode's time. A single server fails mostly by its
-    /// disk, so all its episodes test them. On a replicated database, half of the episodes under load do.
-    pub(super) fn is_turn_of_crash_states(&self, theme: Option<Theme>, plan: &Plan) -> bool {
-        let is_behind = self.shares.with_states <= self.shares.without_states;
-        let is_due = is_behind || matches!(theme, Some(Theme::Errors | Theme::CatchUps));
-
-        self.saves_states && !plan.stimulus.plays_sequences() && (is_due || !self.plays_sequences())
-    }
-
-    /// Counts the planned time of an episode towards its theme, this many times.
-    pub(super) fn charge(&mut self, theme: Theme, plan: &Plan, times: u32) {
-        if plan.stimulus.crash_states {
-            self.shares.with_states += plan.stimulus.time;
-        } else if theme != Theme::Sequences {
-            self.shares.without_states += plan.stimulus.time;
-        }
-
-        let time = times * (plan.stimulus.time + self.profile.extra());
-        let mut recipes = self.recipes(plan).into_iter();
-        let weight = recipes
-            .find(|(recipe, _)| recipe.theme == theme)
-            .map_or(1, |(_, weight)| weight);
-
-        *self.shares.themes.entry(theme).or_default() += time.as_secs_f64() / f64::from(weight);
-    }
-
-    fn can_act(&self, theme: Theme) -> bool {
-        let has_main_fault = main_fault(theme).is_none_or(|fault| self.has(fault));
-
-        match theme {
-            Theme::Members => self.is_cluster() && self.has(&MEMBERSHIP),
-            Theme::Messages | Theme::Cores => self.is_cluster() && has_main_fault,
-            Theme::CatchUps => self.plays_sequences() && self.saves_states && has_main_fault,
-            Theme::Breadth | Theme::Disks => self.kinds_of(theme).next().is_some(),
-            Theme::Tasks | Theme::InterruptedTasks => {
-                self.faults.iter().any(|name| self.is_task(name))
-            }
-            Theme::Errors => has_main_fault && self.has(&DISK_ERROR),
-            Theme::Requests => self.fails_requests(),
-            Theme::Load => self.faults.len() != 1 || !self.fails_requests(),
-            _ => has_main_fault,
+    /// Returns the percent of the CPU time that a lane gets.
+    pub(super) fn share_of(&self, lane: &Lane) -> u32 {
+        let mut for_clusters = LANES.iter().filter(|lane| lane.share_alone == 0);
+        if for_clusters.any(|lane| self.has_decks(lane)) {
+            lane.share_in_cluster
+        } else {
+            lane.share_alone
         }
     }
 
-    fn is_cluster(&self) -> bool {
-        self.view.layout.has_several() || self.sizes.iter().any(|size| *size > 2)
+    /// Returns the cores that this swarm may count on.
+    fn own_cores(&self) -> f64 {
+        cores() as f64 * BUSY / (self.other_swarms + 1) as f64
     }
 
-    /// Returns true unless requests cannot fail, or the proxy has been tried and has seen none, as with TLS.
-    fn fails_requests(&self) -> bool {
-        let kinds = &self.earlier.kinds;
-        self.has(&REQUEST_POINT) && (!kinds.requests.is_empty() || kinds.blind_waits < BLIND_WAITS)
+    /// Returns the cores for a heavy load. With less than a third of the machine, the load would fill no queue.
+    pub(super) fn cores_for_heavy_load(&self, row: Row) -> f64 {
+        let share = f64::from(self.share_of(row.lane)) / 100.0;
+        self.own_cores() * share.max(1.0 / 3.0)
+    }
+
+    /// Returns the cores that an episode of a deck is likely to use.
+    pub(super) fn cores_of(&self, row: Row) -> f64 {
+        match self.shares.used.get(row.key()) {
+            Some(used) => used.cpu_time.as_secs_f64() / used.time.as_secs_f64().max(1.0),
+            None if row.deck.load == Load::Heavy => self.cores_for_heavy_load(row),
+            None => self.profile.usual_cores,
+        }
+    }
+
+    /// Returns the number of episodes that usually run at the same time.
+    pub fn at_once(&self) -> usize {
+        if self.needs_survey() {
+            return 1;
+        }
+        let by_cpu = (self.own_cores() / self.profile.usual_cores) as usize;
+        self.jobs.unwrap_or(by_cpu.clamp(1, self.most_at_once()))
+    }
+
+    fn most_at_once(&self) -> usize {
+        let most = self.profile.fitting_into_memory().min(PER_CORE * cores());
+        (most / (self.other_swarms + 1)).max(1)
+    }
+
+    /// Returns true if another episode may begin beside `going` runs, the last of which began `since` ago.
+    pub fn has_room(&self, going: usize, since: Duration, idle_cpus: f64) -> bool {
+        if going == 0 {
+            return true;
+        }
+
+        // A start takes much more CPU time than the rest of an episode.
+        if self.needs_survey() || since < self.profile.start() / 2 {
+            return false;
+        }
+        if let Some(jobs) = self.jobs {
+            return going < jobs;
+        }
+
+        // The other runs are the replays and the experiments of a campaign.
+        let hands = self.shares.running.values();
+        let others = going.saturating_sub(hands.len()) as f64 * self.profile.usual_cores;
+        let taken = others + hands.map(|hand| hand.cores).sum::<f64>();
+        let needed = self.next_row().map_or_default(|row| self.cores_of(row));
+
+        // An estimate can be too high, as while a cluster waits out a failed recovery.
+        let reserve = cores() as f64 * (1.0 - BUSY);
+        let has_lull = since >= LOAD_SHOWS && needed.min(1.0) + reserve <= idle_cpus;
+        going < self.most_at_once() && (taken + needed <= self.own_cores() || has_lull)
     }
 }
 
-/// Returns true if a theme exists for this fault alone.
-pub(super) fn has_own_theme(name: &str) -> bool {
-    let mut main_faults = SHARES.iter().filter_map(|row| main_fault(row.0));
-    main_faults.any(|fault| fault.name == name && !fault.is_hidden())
+/// Returns the first of the items with the least value.
+fn least<T: Copy>(items: impl Iterator<Item = T>, value: impl Fn(T) -> f64) -> Option<T> {
+    items.min_by(|left, right| value(*left).total_cmp(&value(*right)))
 }

@@ -1,19 +1,18 @@
 //! The size of an episode's values, and the rate that goes with it.
 //!
-//! The swarm picks plain numbers, small values, sizes around the edges of pages, and up to 500,000 bytes. It lowers the
-//! rate for large values, down to 10 operations a second, so only long episodes get the largest. Transactions of
-//! several values get at most a quarter of the limit, and a `mix` at most 8,200 bytes. Values stay within 1,100 bytes
-//! if no limit is known, if you give `--rate`, with a healthy core, and for the built-in `node`. `check-system` tries
-//! the largest size that the swarm picks.
+//! Large values have sizes around the edges of pages, or up to 500,000 bytes. The swarm lowers the rate for large values, so
+//! only long episodes get the largest. Values stay within 1,100 bytes if no limit is known, and if you give `--rate`.
+//! `check-system` tries the largest size that the swarm picks.
 
 use std::time::Duration;
 
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 
-use cluster::deployment::recipe::one;
+use super::capacity::RATES;
+use super::one;
 
-/// Largest size that an episode's usual rate can carry. Recipes draw no more, so every client that pads must take it.
+/// Largest size that an episode's usual rate can carry. Every client that pads must take it.
 pub const SMALL: usize = 1100;
 
 /// A size at which a value has a whole page to itself, wherever the value begins.
@@ -21,20 +20,16 @@ pub(super) const BEYOND_PAGE: usize = 8200;
 
 /// Sizes at which databases change their ways: a sector, a row that moves out of its page, pages, a length of 16 bits.
 const EDGES: [usize; 9] = [512, 2048, 4096, 4096, 8192, 8192, 16_384, 32_768, 65_536];
-/// A database adds a key and headers of about so many bytes at most. The edge is then that much nearer.
-const HEADERS: usize = 160;
-const LARGEST: usize = 500_000;
-const LARGE: [usize; 4] = [20_000, 100_000, 250_000, LARGEST];
+/// Sizes of values that fill many pages.
+const LARGE: [usize; 4] = [20_000, 100_000, 250_000, 500_000];
 
 /// Limits for the size times the operations. Above them, an episode would test the machine's disk and memory.
 const BYTES_A_SECOND: f64 = 1e6;
 const BYTES_AN_EPISODE: f64 = 200e6;
-/// The same for values that are so large that the rate cannot fall further.
-const MOST_BYTES_A_SECOND: f64 = 5e6;
 
 /// Returns the rate below which too few operations succeed for a verdict, because faults fail many.
 fn lowest_rate(time: Duration) -> f64 {
-    (400.0 / time.as_secs_f64()).ceil().max(10.0)
+    (400.0 / time.as_secs_f64()).ceil().max(*RATES.start())
 }
 
 /// Returns the largest size for a workload, if the database takes values up to `limit`.
@@ -44,38 +39,29 @@ pub fn largest(workload: &str, limit: usize) -> usize {
         "mix" | "watch" | "lease" | "append" | "set" | "scan" | "phantom" => limit.min(BEYOND_PAGE),
         // One request has up to eight values.
         "wr" | "transactions" | "bank" => limit.div_ceil(4),
-        _ => limit.min(LARGEST),
+        _ => limit.min(LARGE[LARGE.len() - 1]),
     }
 }
 
-/// Draws a size up to `limit`. `None` keeps that of the recipe.
+/// Picks a large size up to `limit`. `None` if the picked size does not fit.
 pub(super) fn draw(
     workload: &str,
     time: Duration,
     limit: usize,
     rng: &mut StdRng,
 ) -> Option<usize> {
-    let bytes_a_second = MOST_BYTES_A_SECOND.min(BYTES_AN_EPISODE / time.as_secs_f64());
+    // The rate cannot fall further for the largest values, so they may exceed the usual bytes a second.
+    let bytes_a_second = (5.0 * BYTES_A_SECOND).min(BYTES_AN_EPISODE / time.as_secs_f64());
     let affordable = bytes_a_second / lowest_rate(time);
     let largest = largest(workload, limit).min(affordable as usize);
-
-    match rng.random_range(0..10) {
-        0..3 => {
-            let below = one(
-                [
-                    0,
-                    1,
-                    2,
-                    rng.random_range(0..HEADERS),
-                    rng.random_range(0..HEADERS),
-                ],
-                rng,
-            );
-            Some(one(EDGES, rng) + 1 - below).filter(|size| *size <= largest)
-        }
-        3..6 if largest >= LARGE[0] => Some(one(LARGE, rng).min(largest)),
-        _ => None,
+    if largest >= LARGE[0] && rng.random() {
+        return Some(one(LARGE, rng).min(largest));
     }
+
+    // A database adds a key and headers to the value, so the edge may be that much nearer.
+    let headers = rng.random_range(0..160);
+    let size = one(EDGES, rng) + 1 - one([0, 1, 2, headers, headers], rng);
+    (size <= largest).then_some(size)
 }
 
 /// Lowers a rate to what values of this size allow.

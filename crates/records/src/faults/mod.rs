@@ -150,5 +150,5 @@ impl Plan {
     }
 }
 
-/// The faults with which a swarm begins, because they find the most.
+/// The faults that find the most. At the cadence `deck`, they also come beside other faults.
 pub const BASIC: [&str; 4] = ["power-loss", "kill", "partition", "pause"];

@@ -395,6 +395,6 @@ impl Plan {
     /// Returns true if the faults also aim at important followers and at new leaders, and clients read
     /// everywhere after each heal.
     pub fn is_aimed(&self) -> bool {
-        self.stimulus.cadence == Cadence::Aimed
+        matches!(self.stimulus.cadence, Cadence::Aimed | Cadence::Deck)
     }
 }

@@ -167,7 +167,12 @@ impl Stimulus {
 
     /// Sets the faults that the run draws from.
     pub fn set_specs(&mut self, specs: Vec<FaultSpec>) {
-        self.nemesis = specs.iter().map(|spec| spec.fault.clone()).collect();
+        self.nemesis.clear();
+        for spec in &specs {
+            if !self.nemesis.contains(&spec.fault) {
+                self.nemesis.push(spec.fault.clone());
+            }
+        }
         self.specs = specs;
     }
 
@@ -207,6 +212,8 @@ word_enum! {
         Fast = "fast",
         /// The same, and also aimed at important followers and at new leaders.
         Aimed = "aimed",
+        /// Aimed faults that take turns in their given order. Tasks and basic faults also come beside the others.
+        Deck = "deck",
     }
 }
 

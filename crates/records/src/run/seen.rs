@@ -42,8 +42,6 @@ pub struct Kinds {
     pub blind_waits: u32,
     /// Checksums of their log lines, without the data in them.
     pub lines: BTreeSet<u32>,
-    /// Faults and scenarios that were injected, and whether they ever had an effect.
-    pub faults: BTreeMap<String, bool>,
     /// Number of times that each of the operator's tasks had an effect.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub tasks: BTreeMap<String, u32>,
@@ -79,9 +77,6 @@ impl Kinds {
             *most = count.max(*most);
         }
         self.blind_waits += other.blind_waits;
-        for (name, had_effect) in other.faults {
-            *self.faults.entry(name).or_default() |= had_effect;
-        }
         for (name, function) in other.functions {
             let known = self.functions.entry(name).or_default();
             known.holds += function.holds;
@@ -113,6 +108,9 @@ impl Kinds {
 pub struct Seen {
     /// Behaviour in this episode. Log lines that earlier episodes had are left out.
     pub kinds: Kinds,
+    /// The turns of each fault at the cadence `deck`, by the text of the fault and its settings.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub cards: BTreeMap<String, Plays>,
     /// Time until the cluster was ready, with its setup.
     pub start_s: f64,
     /// CPU time of the run until then.
@@ -139,6 +137,15 @@ pub struct Seen {
     pub old_data: Option<Effort>,
 }
 
+/// Counts of the turns of one fault.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Plays {
+    /// Turns that the end of the run did not cut short.
+    pub finished: u32,
+    /// Turns in which the fault had an effect.
+    pub with_effect: u32,
+}
+
 /// Counts of the operations that began some time after the last heal, and ended before the next fault.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -160,4 +167,6 @@ pub struct Earlier {
     pub is_repeat: bool,
     /// Time limit for writing the old data, by their speed. `None` if the run needs that data at any cost.
     pub loads_within: Option<Duration>,
+    /// True if no later episode needs a copy of its old data.
+    pub discards_old_data: bool,
 }

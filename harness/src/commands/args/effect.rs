@@ -331,7 +331,7 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
         let why = "the schedule decides which faults act and when";
         add("nemesis", why, true);
         // The default value is harmless, because the report then claims nothing false. After aimed faults, clients read everywhere.
-        if args.cadence != Cadence::Aimed.word() {
+        if ![Cadence::Aimed.word(), Cadence::Deck.word()].contains(&args.cadence.as_str()) {
             add("cadence", why, args.cadence != Cadence::Classic.word());
         }
         let other = |interval: Duration| interval != Duration::from_secs(1);

@@ -101,12 +101,11 @@ pub struct RunArgs {
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(0.05, 600.0), help_heading = FAULTS)]
     pub interval: Option<Duration>,
     /// How aggressive the nemesis is: classic (at most two faults at a time), fast (at most four shorter faults, which
-    /// often target the leader) or aimed (like fast, but faults also target the most and least up-to-date followers,
-    /// and are injected right after elections).
+    /// often target the leader), aimed (like fast, but faults also target the most and least up-to-date followers,
+    /// and are injected right after elections) or deck (aimed faults that take turns in the given order, as in a swarm).
     #[arg(long, default_value = "classic", value_name = "WHICH", hide_short_help = true, help_heading = FAULTS)]
     pub cadence: String,
-    /// Duration of each short run (episode) of --nemesis swarm [default: chosen from measurements of the database; 8s
-    /// for node].
+    /// Duration of each short run (episode) of --nemesis swarm [default: chosen from measurements of the database].
     #[arg(long, value_name = "TIME", allow_negative_numbers = true, value_parser = time(1.0, 86_400.0), hide_short_help = true, help_heading = FAULTS)]
     pub episode: Option<Duration>,
     /// Number of concurrent runs of --nemesis swarm, or of a directory of schedules [default: as many as CPU and memory allow].

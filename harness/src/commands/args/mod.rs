@@ -421,7 +421,11 @@ fn fresh_plan(
     let idle = effect::idle(given, args, &plan, system, (in_all_modes, swarm.is_some()))?;
 
     let mut remarks = system.remarks();
-    if swarm.as_ref().is_some_and(Swarm::measures) && !args.no_crash_states {
+    if swarm
+        .as_ref()
+        .is_some_and(|swarm| swarm.white_box.is_none())
+        && !args.no_crash_states
+    {
         let problem =
             crash_states::problem_with(system, sandbox).or_else(|| crash_states::obstacle(&plan));
         remarks

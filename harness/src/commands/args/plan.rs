@@ -134,12 +134,12 @@ fn stimulus(args: &RunArgs, system: &dyn Database, view: &faults::View) -> Resul
     let cadence = word("cadence", &args.cadence)?;
     let usual_interval = match cadence {
         Cadence::Classic => Duration::from_secs(1),
-        Cadence::Fast | Cadence::Aimed => Duration::from_millis(250),
+        Cadence::Fast | Cadence::Aimed | Cadence::Deck => Duration::from_millis(250),
     };
     let interval = args.interval.unwrap_or(usual_interval);
 
     let schedule_name = args.schedule.as_deref().and_then(schedule::named_by);
-    let is_aimed = schedule_name.is_some() || cadence == Cadence::Aimed;
+    let is_aimed = schedule_name.is_some() || matches!(cadence, Cadence::Aimed | Cadence::Deck);
     if args.any_effect && !is_aimed {
         return Err(usage(
             "--any-effect works only with aimed faults: add --cadence aimed, or drop it",
@@ -573,11 +573,9 @@ fn specs(args: &RunArgs, actions: &[&str]) -> Result<Vec<FaultSpec>, Error> {
         let spec = faults::check_name(name, actions)
             .and_then(|()| FaultSpec::parse(text))
             .map_err(|problem| usage(format!("--nemesis: {problem}")))?;
-        let service = faults::SERVICE.name;
-        if specs
-            .iter()
-            .any(|other| other.fault == spec.fault && other.text(service) == spec.text(service))
-        {
+
+        // At the cadence `deck`, the list is the order of the turns.
+        if specs.contains(&spec) && args.cadence != Cadence::Deck.word() {
             return Err(usage(format!(
                 "--nemesis names {} twice: once is enough",
                 spec.fault

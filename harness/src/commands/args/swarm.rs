@@ -1,12 +1,9 @@
 //! `--nemesis swarm`: finds out what the swarm can draw, and which flags have no effect with it.
 
-use std::time::Duration;
-
 use sandbox::isolation::Wanted;
 
 use crate::commands::args::effect::Given;
 use crate::commands::args::{RunArgs, usage};
-use crate::scheduler::short_jobs;
 use console::exit::Error;
 use databases::Database;
 use nemesis::faults::Parse as _;
@@ -17,8 +14,6 @@ use records::faults::Capability;
 use records::faults::Power;
 use records::plan::{CrashModel, Plan};
 
-/// Length of an episode of the built-in store, which starts in less than a second.
-const EPISODE: Duration = Duration::from_secs(8);
 /// Cluster sizes of other databases. An even size has quorums of its own.
 const SIZES: [u16; 7] = [3, 3, 3, 3, 4, 5, 1];
 
@@ -114,11 +109,8 @@ pub fn of(
     };
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));
     let workloads = system.capabilities().workloads();
-    let faults = Vec::from_iter(faults.map(String::from));
-    let actions = support::actions(system).into_iter().map(String::from);
     let swarm = Swarm {
-        untried_actions: actions.filter(|name| faults.contains(name)).collect(),
-        faults,
+        faults: faults.map(String::from).collect(),
         workloads: match given.has("workload") {
             true => vec![args.workload.clone()],
             false => workloads.map(|workload| workload.name().into()).collect(),
@@ -133,16 +125,10 @@ pub fn of(
         saves_states: !args.no_crash_states
             && nemesis::crash_states::problem_with(system, sandbox).is_none(),
         demotes: system.capabilities().demotes(),
-        episode: args.episode.or(can.white_box.map(|_| EPISODE)),
-        jobs: (args.jobs.map(usize::from)).or(can.white_box.map(|_| short_jobs())),
-        other_swarms: 0,
-        profile: Default::default(),
-        earlier: Default::default(),
-        combinations: Default::default(),
-        effects: Default::default(),
-        shares: Default::default(),
-        sequences: Default::default(),
+        episode: args.episode,
+        jobs: args.jobs.map(usize::from),
         given: given.names(),
+        ..Swarm::default()
     };
-    Ok(Some(swarm.fitted_to(plan)))
+    Ok(Some(swarm.with_decks(plan)))
 }

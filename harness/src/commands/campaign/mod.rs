@@ -96,7 +96,7 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
     let swarms = combinations
         .all
         .iter()
-        .flat_map(|combination| combination.draws.fitted_swarm())
+        .flat_map(|combination| combination.draws.swarm())
         .count();
     for Combination { draws, .. } in &mut combinations.all {
         draws.options.known = ci.known.clone();
@@ -105,7 +105,7 @@ pub fn run(args: &CampaignArgs) -> Result<RunVerdict, Error> {
 
         // Running episodes have half of the limit, and need a part of that for their other files.
         if let Some(swarm) = &mut draws.options.swarm {
-            swarm.profile.old_data.disk_bytes =
+            swarm.old_data.disk_bytes =
                 Some(args.disk_limit * 1_000_000 / 3 / swarms.max(1) as u64);
         }
     }
@@ -433,8 +433,7 @@ fn announce(campaign: &Campaign<'_>, planned: Option<usize>) {
         .filter(|(_, tried)| !tried.is_empty())
     {
         stdout::complain(&format!(
-            "{system}: earlier runs have tried {} of a fault with another fault or a setting, {}, {} and {} of crash states; the untried come first",
-            counted(tried.combinations.len(), "pair"),
+            "{system}: earlier runs have tried {}, {} and {} of crash states; the untried come first, and each deck goes on where it has stopped",
             counted(tried.functions.len(), "failpoint"),
             counted(tried.disk_steps.len(), "crash point"),
             counted(tried.crash_states.len(), "kind")

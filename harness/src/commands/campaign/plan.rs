@@ -137,7 +137,7 @@ pub fn combine(
                         .push((name, format!("it has no action {action}")));
                     continue;
                 }
-                match options(workload, faults, links).map(one_episode) {
+                match options(workload, faults, links) {
                     Ok(options) => found.all.push(Combination {
                         system: system.clone(),
                         workload: workload.clone(),
@@ -182,13 +182,6 @@ fn lacks_action(system: &str, name: &str) -> bool {
     let has =
         |system: Arc<dyn Database>| faults::check_name(name, &support::actions(&*system)).is_ok();
     !["none", swarm::NAME].contains(&name) && !databases::named(system).is_ok_and(has)
-}
-
-/// Makes each run of a swarm a single episode, because each run of a campaign has a seed of its own.
-fn one_episode(mut options: RunOptions) -> RunOptions {
-    let split = (options.swarm.as_ref()).and_then(|swarm| swarm.split(options.plan.stimulus.time));
-    options.plan.stimulus.time = split.map_or(options.plan.stimulus.time, |(_, each)| each);
-    options
 }
 
 /// Returns a number that runs share if their figures can be compared.

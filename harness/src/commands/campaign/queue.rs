@@ -78,7 +78,6 @@ impl Queue {
             self.waiting.push_back(PlannedRun {
                 name,
                 combination: at,
-                // The runs of a swarm then have its workloads in turn, in every shard.
                 seed: swarm::seed(first.into(), self.turns[at]),
             });
             self.turns[at] += 1;
@@ -137,15 +136,5 @@ mod tests {
             20,
             "it is endless"
         );
-    }
-
-    #[test]
-    fn every_shard_has_every_turn() {
-        for shard in ["1/3", "2/3", "3/3", "5/8"] {
-            let queue = Queue::new(vec!["etcd any swarm".into()], None, shard.parse().ok(), 5);
-            let turns =
-                std::collections::BTreeSet::from_iter(queue.take(24).map(|run| run.seed % 24));
-            assert_eq!(turns.len(), 24, "{shard}");
-        }
     }
 }

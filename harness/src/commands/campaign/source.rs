@@ -199,7 +199,7 @@ impl Campaign<'_> {
         let has_cpus = match self.settings.jobs {
             Some(jobs) => running < jobs,
             None => self.combinations.iter().all(|Combination { draws, .. }| {
-                if draws.fitted_swarm().is_some() && !draws.needs_survey() {
+                if draws.swarm().is_some() && !draws.needs_survey() {
                     draws.has_room(slot)
                 } else {
                     // Before the survey only repeats run, and a failed recovery mostly waits.
@@ -393,11 +393,7 @@ impl Source for Campaign<'_> {
             return None;
         }
         if job.purpose == Purpose::Search {
-            let draws = &mut self.combinations[job.position].draws;
-            if self.settings.jobs.is_none() && !draws.has_cores_for(&job, slot) {
-                return None;
-            }
-            draws.job_begins(&job);
+            self.combinations[job.position].draws.job_begins(&job);
         }
         self.names.insert(job.name.clone());
         Some(job)

@@ -312,6 +312,11 @@ impl<'a> OldKeys<'a> {
         self.data.key(self.spare_number(spare))
     }
 
+    /// Spares the run the restart that a copy of its files needs.
+    pub(super) fn keep_no_copy(&mut self) {
+        self.copy = None;
+    }
+
     async fn keep_copy(&self) -> Result<(), Error> {
         let Some(copy) = &self.copy else {
             return Ok(());

@@ -33,7 +33,6 @@ pub use service::core_time;
 pub const HEALTHY_CORE: Fault = Fault {
     facts: &facts::HEALTHY_CORE,
     includes: &[facts::PARTITION.name],
-    swarm: Weights::new(0, 0),
     settings: &[
         Setting::new(KIND, Kind::Words(Trouble::WORDS), "").about("the fault outside the core"),
         Setting::new("outside", Kind::Words(Who::WORDS), "").about("who is outside"),
@@ -109,6 +108,11 @@ pub fn names_disk(kind: &str, preloads: bool) -> bool {
 /// Returns the name of the fault that voids these promises, if a kind consists of such a fault.
 pub fn void_under(kind: HalfWorking, promises: &Promises) -> Option<&'static str> {
     Some(Trouble::of(Some(kind)).fault().name).filter(|name| promises.are_void_under(name))
+}
+
+/// Returns the name of each kind, with the plain fault of which it consists.
+pub(crate) fn kinds() -> impl Iterator<Item = (&'static str, &'static Fault)> {
+    Trouble::ALL.iter().map(|kind| (kind.word(), kind.fault()))
 }
 
 /// Returns the faults that try one kind from all sides. `None` stands for a clean cut.

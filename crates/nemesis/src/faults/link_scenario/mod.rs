@@ -36,7 +36,6 @@ use records::run::observation::Harm;
 pub const LINK_SCENARIO: Fault = Fault {
     facts: &facts::LINK_SCENARIO,
     includes: &[facts::PARTITION.name],
-    swarm: Weights::new(0, 0),
     settings: &[
         Setting::new("name", Kind::Words(Script::WORDS), "").about("the scenario"),
         stage::FAILOVER,
@@ -74,6 +73,12 @@ word_enum! {
 
 /// The scenario in which a node catches up from far behind.
 pub(crate) const CATCH_UP: &str = Script::WORDS[Script::CatchUp as usize];
+
+/// The scenarios that need the harness's disks.
+pub(crate) const OF_DISKS: [&str; 2] = [
+    Script::WORDS[Script::BadDisk as usize],
+    Script::WORDS[Script::DamagedCopy as usize],
+];
 
 /// The scenarios that are named after the leader, each with the name under which it hits a database without one.
 const TWINS: [(Script, Script); 3] = [

@@ -27,7 +27,6 @@ use roles::{Played, Stopped};
 /// The fault `scenario`.
 pub const SCENARIO: Fault = Fault {
     facts: &facts::SCENARIO,
-    swarm: Weights::new(0, 0),
     is_exclusive: true,
     settings: &[
         Setting::new("name", Kind::Words(&NAMES), "").about("the scenario"),

@@ -37,7 +37,6 @@ use player::{Load, Played};
 pub const SEQUENCE: Fault = Fault {
     facts: &facts::SEQUENCE,
     includes: &[facts::PARTITION.name],
-    swarm: Weights::new(0, 0),
     settings: &[
         Setting::new(STEPS, Kind::Steps, "")
             .about("play only this sequence")

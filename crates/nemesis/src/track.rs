@@ -1,8 +1,8 @@
-//! A lane injects one drawn fault after the other, and sets their pace.
+//! A track injects one drawn fault after the other, and sets their pace.
 //!
-//! The nemesis divides the faults among concurrent loops, called lanes. Each lane waits, injects its next fault, and
-//! heals it. A kind of fault belongs to one lane, so only different kinds overlap. Each wait and each fault lasts 0.2
-//! to 1.6 times `--interval`. A lane takes its faults in random order, and retries ineffective ones early. Some crashes
+//! The nemesis divides the faults among concurrent loops, called tracks. Each track waits, injects its next fault, and
+//! heals it. A kind of fault belongs to one track, so only different kinds overlap. Each wait and each fault lasts 0.2
+//! to 1.6 times `--interval`. A track takes its faults in random order, and retries ineffective ones early. Some crashes
 //! wait for a recovery, so that a slow server is not always down.
 //!
 //! The cadence `aimed` also prefers `next-leader` and `laggard`, and follows traffic spikes; on `node`, votes,
@@ -11,9 +11,9 @@
 //!
 //! After a fault that ended nodes, three of four aimed faults wait until clients are served again. The others hit the
 //! recovery, as do those that follow an election, but at most two in a row. Faults on the built-in `node` do not wait.
-//! An operator's tasks take turns in a fifth lane.
+//! An operator's tasks take turns in a fifth track.
 //!
-//! With `fails_over_within`, the faults that cut links, kill nodes or pause nodes get longer. In each lane, the first,
+//! With `fails_over_within`, the faults that cut links, kill nodes or pause nodes get longer. In each track, the first,
 //! third, fifth … such fault lasts one failover time longer, and the wait after it half a failover time longer.
 //! Schedules are unaffected.
 //!
@@ -47,39 +47,53 @@ const AFTER_SUCCESS: f64 = 0.6;
 /// Time between two looks at the work of the clients.
 const LOOK: Duration = Duration::from_millis(10);
 
-pub(super) struct Lane {
+pub(super) struct Track {
     nemesis: Arc<Nemesis>,
-    deck: Deck,
+    rotation: Rotation,
     rng: StdRng,
     interval: Duration,
     time: Duration,
     /// Number of successful operations for which the faults leave time.
     needed: u64,
-    /// True if an operator's tasks run beside the lanes.
+    /// True if an operator's tasks run beside the tracks.
     has_operator: bool,
     needs_each_fault: bool,
+    /// True once a fault of this track has had an effect.
+    has_acted: bool,
+    /// True if the last fault outlasted a failover.
+    was_long: bool,
+    /// Time that the last fault took.
+    took: Duration,
 }
 
-impl Lane {
+impl Track {
     pub(super) fn new(
         nemesis: Arc<Nemesis>,
         plan: &Plan,
         specs: Vec<Settings>,
         rng: StdRng,
-    ) -> Lane {
+    ) -> Track {
         let workload = workloads::find(&plan.stimulus.workload).filter(|_| plan.is_aimed());
         let mut names = plan.stimulus.nemesis.iter();
 
-        Lane {
+        Track {
             has_operator: plan.is_aimed() && names.any(|name| nemesis.is_task(name)),
             needs_each_fault: !plan.takes_any_effect(),
             nemesis,
-            deck: Deck::new(specs),
+            rotation: Rotation::new(specs),
             rng,
             interval: plan.stimulus.interval,
             time: plan.stimulus.time,
             needed: workload.map_or(0, |workload| workload.least()),
+            has_acted: false,
+            was_long: false,
+            took: Duration::ZERO,
         }
+    }
+
+    /// Says whether an operator's task runs beside the next faults.
+    pub(super) fn set_operator(&mut self, has_operator: bool) {
+        self.has_operator = has_operator;
     }
 
     /// Returns true if the next fault would leave the clients too little time for a verdict. Restarts and failovers
@@ -101,75 +115,78 @@ impl Lane {
     }
 
     pub(super) async fn run(mut self, until: Instant, mut stop: watch::Receiver<bool>) {
-        let (mut was_long, mut has_acted, mut took) = (false, false, Duration::ZERO);
-        loop {
-            // A replaced leader needs time to join again.
-            let pause =
-                self.draw() + self.nemesis.limits.failover().min(took) * u32::from(was_long) / 2;
-            let lasts = self.draw();
-            let Some(spec) = self.deck.deal(&mut self.rng) else {
-                return;
-            };
-            while has_acted && self.are_clients_behind(&spec, until) {
-                if !sleep(LOOK, until, &mut stop).await {
-                    return;
-                }
-            }
-            let Some(mut came) = self.wait_for_moment(pause, until, &mut stop).await else {
-                return;
-            };
-
-            let nemesis = self.nemesis.clone();
-            let cluster = &nemesis.cluster;
-            // Faults without a break would keep a slow cluster leaderless, and so prevent the failovers that they should test.
-            let (failover, due) = (nemesis.limits.failover(), Instant::now());
-            let is_patient = self.needed > 0
-                && spec.fault.scenarios.is_empty()
-                && !failover.is_zero()
-                && self
-                    .rng
-                    .random_bool(failover.div_duration_f64(failover + HALF_PATIENT));
-            while is_patient
-                && due.elapsed() < 2 * failover
-                && !cluster.serving().has_written(&cluster.nodes(), due)
-            {
-                if !sleep(LOOK, until, &mut stop).await {
-                    return;
-                }
-                came = Came::default();
-            }
-
-            let asked = Instant::now();
-            if !self
-                .wait_for_recovery(&spec, came.moment, until, &mut stop)
-                .await
-            {
-                return;
-            }
-            if asked.elapsed() > LOOK {
-                came = Came::default();
-            }
-
-            // A scenario's heal waits for the failover, even after the end of the run.
-            if has_acted && !spec.fault.scenarios.is_empty() && due + failover > until {
-                continue;
-            }
-
-            // A short fault costs a slow cluster about as much time as a long one, and shows less.
-            was_long = (!was_long || is_patient && self.rng.random_bool(0.5))
-                && nemesis.waits_for_failover(&spec);
-            if was_long && is_patient {
-                came.nodes = Vec::from_iter(cluster.members().leader());
-            }
-            let lasts =
-                lasts.max(spec.fault.least_time) + nemesis.limits.failover() * u32::from(was_long);
-            let began = Instant::now();
-            let had_effect = nemesis
-                .inject(&spec, (None, came), lasts, &mut self.rng, until, &mut stop)
-                .await;
-            (has_acted, took) = (has_acted || had_effect, began.elapsed());
-            self.deck.dealt(spec, had_effect);
+        while let Some(spec) = self.rotation.deal(&mut self.rng)
+            && let Some(had_effect) = self.play(&spec, Duration::ZERO, until, &mut stop).await
+        {
+            self.rotation.dealt(spec, had_effect);
         }
+    }
+
+    /// Waits for a good moment, injects a fault for at least the time `least`, and heals it. Returns whether the fault had an
+    /// effect, or `None` if the time of the faults is over.
+    pub(super) async fn play(
+        &mut self,
+        spec: &Settings,
+        least: Duration,
+        until: Instant,
+        stop: &mut watch::Receiver<bool>,
+    ) -> Option<bool> {
+        let nemesis = self.nemesis.clone();
+        let cluster = &nemesis.cluster;
+        let failover = nemesis.limits.failover();
+
+        // A replaced leader needs time to join again.
+        let pause = self.draw() + failover.min(self.took) * u32::from(self.was_long) / 2;
+        let lasts = self.draw().max(least).max(spec.fault.least_time);
+        while self.has_acted && self.are_clients_behind(spec, until) {
+            sleep(LOOK, until, stop).await.then_some(())?;
+        }
+        let mut came = self.wait_for_moment(pause, until, stop).await?;
+
+        // Faults without a break would keep a slow cluster leaderless, and so prevent the failovers that they should test.
+        let due = Instant::now();
+        let is_patient = self.needed > 0
+            && spec.fault.scenarios.is_empty()
+            && !failover.is_zero()
+            && self
+                .rng
+                .random_bool(failover.div_duration_f64(failover + HALF_PATIENT));
+        while is_patient
+            && due.elapsed() < 2 * failover
+            && !cluster.serving().has_written(&cluster.nodes(), due)
+        {
+            sleep(LOOK, until, stop).await.then_some(())?;
+            came = Came::default();
+        }
+
+        let asked = Instant::now();
+        if !self.wait_for_recovery(spec, came.moment, until, stop).await {
+            return None;
+        }
+        if asked.elapsed() > LOOK {
+            came = Came::default();
+        }
+
+        // A scenario's heal waits for the failover, even after the end of the run.
+        if self.has_acted && !spec.fault.scenarios.is_empty() && due + failover > until {
+            return Some(false);
+        }
+
+        // A short fault costs a slow cluster about as much time as a long one, and shows less.
+        self.was_long = (!self.was_long || is_patient && self.rng.random_bool(0.5))
+            && nemesis.waits_for_failover(spec);
+        if self.was_long && is_patient {
+            came.nodes = Vec::from_iter(cluster.members().leader());
+        }
+        let lasts = lasts + failover * u32::from(self.was_long);
+
+        let began = Instant::now();
+        let had_effect = nemesis
+            .inject(spec, (None, came), lasts, &mut self.rng, until, stop)
+            .await;
+        self.has_acted |= had_effect;
+        self.took = began.elapsed();
+        Some(had_effect)
     }
 
     /// Pauses before a fault. Returns `None` if the time of the faults is over.
@@ -213,7 +230,7 @@ impl Lane {
         let cluster = &nemesis.cluster;
 
         // A fault that has not acted yet does not wait, because the run needs its effect.
-        let has_acted = self.deck.has_acted(spec);
+        let has_acted = self.rotation.has_acted(spec);
         if !nemesis.is_aimed || !nemesis.has_clients {
             let is_exempt = !spec.fault.ends_nodes || !has_acted;
             return is_exempt || nemesis.pacing.wait(cluster, true, until, stop).await;
@@ -241,11 +258,11 @@ impl Lane {
     }
 }
 
-/// The faults of one lane, in random order.
+/// The faults of one track, in random order.
 ///
-/// The lane injects each fault once before it repeats any. Only a fault without an effect so far
+/// The track injects each fault once before it repeats any. Only a fault without an effect so far
 /// may return earlier, because a run in which it never has an effect proves nothing about it.
-pub(super) struct Deck {
+pub(super) struct Rotation {
     specs: Vec<Settings>,
     /// Faults that are left in this round. The last element is next.
     left: Vec<Settings>,
@@ -257,10 +274,10 @@ pub(super) struct Deck {
 /// that cannot act in this cluster from taking the time of all others.
 const OUT_OF_TURN: u32 = 4;
 
-impl Deck {
-    pub(super) fn new(specs: Vec<Settings>) -> Deck {
+impl Rotation {
+    pub(super) fn new(specs: Vec<Settings>) -> Rotation {
         let names = specs.iter().map(|one| one.spec.to_string());
-        Deck {
+        Rotation {
             without_effect: names.map(|name| (name, OUT_OF_TURN)).collect(),
             specs,
             left: Vec::new(),
@@ -304,14 +321,14 @@ mod tests {
     #[test]
     fn a_fault_without_an_effect_is_dealt_again_soon_but_not_for_ever() {
         let names = ["kill", "pause", "loss", "sync-error"];
-        let mut deck = Deck::new(names.map(faults::parsed).to_vec());
+        let mut rotation = Rotation::new(names.map(faults::parsed).to_vec());
         let mut rng = StdRng::seed_from_u64(1);
         let mut dealt = Vec::new();
         for _ in 0..16 {
-            let spec = deck.deal(&mut rng).unwrap();
+            let spec = rotation.deal(&mut rng).unwrap();
             dealt.push(spec.name().to_owned());
             let had_effect = spec.name() != "sync-error";
-            deck.dealt(spec, had_effect);
+            rotation.dealt(spec, had_effect);
         }
         let idle: Vec<usize> = (0..dealt.len())
             .filter(|at| dealt[*at] == "sync-error")
@@ -324,8 +341,8 @@ mod tests {
         }
         // A fault that has had an effect waits for its turn.
         let spec = faults::parsed("kill");
-        let left = deck.left.len();
-        deck.dealt(spec, false);
-        assert_eq!(deck.left.len(), left);
+        let left = rotation.left.len();
+        rotation.dealt(spec, false);
+        assert_eq!(rotation.left.len(), left);
     }
 }
