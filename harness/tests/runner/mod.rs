@@ -16,6 +16,13 @@ pub(crate) const HARNESS: &str = env!("CARGO_BIN_EXE_harness");
 pub(crate) const NODE: &str = env!("CARGO_BIN_EXE_ordeal-node");
 /// Where the last run is, unless its flags have `--out`.
 pub(crate) const LATEST: &str = "results/latest";
+/// Most tries of a run on an overloaded machine.
+const TRIES: u32 = 4;
+/// The words with which a verdict names an overload as its reason. The summary of many runs always has the share of overload.
+const OVERLOADS: [&str; 2] = [
+    "but the machine was overloaded",
+    "this machine was overloaded",
+];
 
 /// Returns the harness without arguments, for a test that signals it or needs more than words as flags.
 pub(crate) fn ordeal() -> Command {
@@ -43,9 +50,17 @@ pub(crate) fn run(directory: &Path, flags: &str) -> Outcome {
     finish(&mut command(directory, flags))
 }
 
-/// Runs a command to its end.
+/// Runs a command to its end. A run that is unknown because the tests beside it overloaded the machine says nothing about
+/// the harness, so such a run gets further tries.
 pub(crate) fn finish(command: &mut Command) -> Outcome {
     let mut outcome = Outcome::from(command.output().expect("the command starts"));
+    for _ in 1..TRIES {
+        let said = one_line(&outcome.said);
+        if outcome.code == 2 && OVERLOADS.iter().any(|words| said.contains(words)) {
+            outcome = Outcome::from(command.output().expect("the command starts"));
+        }
+    }
+
     if let Some(directory) = command.get_current_dir() {
         outcome.failures = failures(&directory.join(LATEST));
     }
