@@ -52,7 +52,6 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdic
     let results = Results {
         progress: SwarmProgress::new(options.shown.style),
         known: &ci.known,
-        count: swarm.split(time).map(|(count, _)| count),
         night: Night::default(),
         is_satisfied: false,
     };
@@ -66,7 +65,7 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdic
             &episodes.observer.night.coverage,
         ));
     }
-    announce(&episodes, swarm);
+    announce(&episodes);
 
     let mut scheduler = Scheduler::new(Limits::for_source(swarm.at_once()))?;
     let broken = series::run(&mut episodes, None, &mut scheduler, Duration::ZERO)?;
@@ -83,8 +82,6 @@ pub fn run(options: &RunOptions, swarm: &Swarm, ci: &Ci<'_>) -> Result<RunVerdic
 struct Results<'a> {
     progress: SwarmProgress,
     known: &'a Known,
-    /// Number of all episodes, if that is known beforehand.
-    count: Option<u32>,
     night: Night,
     is_satisfied: bool,
 }
@@ -93,14 +90,9 @@ impl Observer for Results<'_> {
     fn begins(&mut self, job: &mut Job) {
         let [drawn, node_flags] = in_words(&job.options.plan);
 
-        self.progress.detail(&match self.count {
-            Some(count) => format!("{} of {count}: {drawn}", job.name),
-            None => format!(
-                "{}, {} s: {drawn}",
-                job.name,
-                job.options.plan.stimulus.time.as_secs()
-            ),
-        });
+        let seconds = job.options.plan.stimulus.time.as_secs();
+        self.progress
+            .detail(&format!("{}, {seconds} s: {drawn}", job.name));
         if !node_flags.is_empty() {
             self.progress.detail(&format!("  {node_flags}"));
         }
@@ -135,19 +127,11 @@ impl Observer for Results<'_> {
     }
 }
 
-fn announce(episodes: &Episodes<Results<'_>>, swarm: &Swarm) {
+fn announce(episodes: &Episodes<Results<'_>>) {
     let seed = episodes.draws.options.plan.stimulus.seed;
-    episodes.observer.note(&match episodes.split {
-        Some((count, length)) => format!(
-            "{} of {:.0} s each, {} at a time, picked at random from seed {seed}",
-            counted(count, "episode"),
-            length.as_secs_f64(),
-            swarm.at_once()
-        ),
-        None => format!(
-            "the first episode measures the database; the others are picked at random from seed {seed}"
-        ),
-    });
+    episodes.observer.note(&format!(
+        "the first episode measures the database; the others are picked at random from seed {seed}"
+    ));
 
     let budget = episodes.budget;
     episodes.observer.note(&format!(
