@@ -1,4 +1,15 @@
 //! The nemesis: it draws faults, records them, injects them, heals them, and measures their effect.
+//!
+//! | modules | what they hold |
+//! |---|---|
+//! | `faults` | one module for each fault, and the table `FAULTS` |
+//! | this file, `track`, `rounds`, `pacing`, `quiet_periods`, `moments`, `budget` | inject and heal one fault after the other, at chosen moments, with a limit on the nodes that are down |
+//! | `sequences` | plays one sequence after another. `faults/sequence` has the generator and the player, and `records` has the steps and their text form |
+//! | `needs`, `support` | whether a fault can act on a database and on this machine |
+//! | `schedule`, `portable` | faults at fixed times, from a file or from an earlier run |
+//! | `operator`, `tasks` | repairs, upgrades and routine actions |
+//! | `cores`, `standstills`, `ending` | the healthy core that the faults leave, and the evidence if it serves nobody |
+//! | `swarm` | the search: it plans one episode after another |
 
 #![allow(missing_docs, reason = "only the harness uses this crate")]
 
