@@ -38,7 +38,7 @@ pub struct Lease;
 const AT_ONCE: usize = 3;
 
 /// Times to live that holders ask for, in milliseconds. They are short, so that many leases end in a run.
-const TTLS_MS: [u64; 3] = [500, 1000, 2000];
+pub const TTLS_MS: [u64; 3] = [500, 1000, 2000];
 
 /// Maximum number of times that a holder tries to renew its lease before it stops.
 const RENEWALS: u32 = 10;

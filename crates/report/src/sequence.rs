@@ -103,6 +103,7 @@ fn in_words(forms: &BTreeMap<Form, u64>) -> Option<String> {
             Form::Message => "with a fault at a message",
             Form::Members => "with changes of members",
             Form::Random => "with random steps",
+            Form::Grid => "from the grid",
             Form::Given => "with given steps",
         };
         format!("{} {kind}", count(*number))

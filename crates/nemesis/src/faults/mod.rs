@@ -98,6 +98,8 @@ pub use request_point::REQUEST_POINT;
 pub use rot::left_alone;
 pub use scenario::SCENARIO;
 pub use sequence::{Crashes, SEQUENCE};
+#[allow(unused_imports)]
+pub(crate) use sequence::{form_cards, grid_cards};
 pub use services::SERVICE;
 pub use settings::Settings;
 pub use spec::{Kind, Parse, Setting, TARGETS, moment};
@@ -421,6 +423,7 @@ mod tests {
             // A bare layout has no HTTP port and no actions, whatever its size.
             specs.retain(|spec| spec.row().needs != records::faults::Capability::Requests);
             specs.retain(|spec| spec.text("form") != Some("members"));
+            specs.retain(|spec| spec.text("means") != Some("transfer-leader"));
 
             for (spec, nodes) in specs
                 .iter()

@@ -16,18 +16,8 @@ pub(super) struct OnProgram<S> {
     program: Option<String>,
 }
 
-impl<S: Injector> Injector for OnProgram<S> {
-    type Before = S::Before;
-
-    fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
-        let program = settings.spec.text(PROGRAM.name).map(String::from);
-        // The machine keeps its power while other programs run on it.
-        let view = View {
-            kill_is_power_loss: view.kill_is_power_loss && program.is_none(),
-            has_disks: view.has_disks && program.is_none(),
-            ..view.clone()
-        };
-        let planned = S::plan(&view, settings, rng);
+impl<S> OnProgram<S> {
+    fn planned(planned: Planned<S>, program: Option<String>) -> Planned<Self> {
         Planned {
             shape: planned.shape,
             targets: planned.targets,
@@ -40,6 +30,25 @@ impl<S: Injector> Injector for OnProgram<S> {
                 program,
             },
         }
+    }
+}
+
+impl<S: Injector> Injector for OnProgram<S> {
+    type Before = S::Before;
+
+    fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
+        let program = settings.spec.text(PROGRAM.name).map(String::from);
+        // The machine keeps its power while other programs run on it.
+        let view = View {
+            kill_is_power_loss: view.kill_is_power_loss && program.is_none(),
+            has_disks: view.has_disks && program.is_none(),
+            ..view.clone()
+        };
+        OnProgram::planned(S::plan(&view, settings, rng), program)
+    }
+
+    fn acts_as(&self) -> Vec<&str> {
+        self.inner.acts_as()
     }
 
     fn nodes_down(&self, targets: usize) -> usize {
@@ -63,15 +72,7 @@ impl<S: Injector> Injector for OnProgram<S> {
 
     fn as_acted(&self, cluster: &Cluster, fault: &Active) -> Option<Planned<Self>> {
         let acted = self.inner.as_acted(cluster, fault)?;
-        Some(Planned {
-            shape: acted.shape,
-            targets: acted.targets,
-            description: acted.description,
-            parameters: OnProgram {
-                inner: acted.parameters,
-                program: self.program.clone(),
-            },
-        })
+        Some(OnProgram::planned(acted, self.program.clone()))
     }
 
     async fn heal(&self, cluster: &Cluster, fault: &Active, before: S::Before) -> Healed {

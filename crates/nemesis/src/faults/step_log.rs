@@ -1,6 +1,7 @@
 //! Records the steps of a sequence or a scenario: what each did, to which nodes, for how long, and with which effect.
 
 use std::collections::BTreeSet;
+use std::mem::discriminant;
 
 use records::run::observation::{Harm, Observation};
 use records::run::steps::StepRecord;
@@ -145,14 +146,17 @@ impl<'a> StepLog<'a> {
 
         let disturbed = rules.iter().filter(|(_, rule)| *rule != Rule::Pass);
         let links = Vec::from_iter(disturbed.clone().map(|(link, _)| *link));
-        let Some((_, rule)) = disturbed.max_by_key(|(_, rule)| rule.cuts()) else {
+        let Some((_, rule)) = disturbed.clone().max_by_key(|(_, rule)| rule.cuts()) else {
             if had_rules || lock(&self.fault.steps).position.is_some() {
                 self.end(self.begin(None, &[], "all links were restored".into()));
             }
             return;
         };
 
+        let mut cuts = disturbed.filter(|(_, other)| other.cuts());
+        let has_several_means = cuts.any(|(_, other)| discriminant(other) != discriminant(rule));
         let (acts_as, verb) = match rule {
+            _ if has_several_means => (facts::PARTITION.name, "blocked"),
             Rule::Hold(_) => (facts::PARTITION.name, "held"),
             Rule::Reset => (facts::PARTITION.name, "reset"),
             _ if rule.cuts() => (facts::PARTITION.name, "cut"),

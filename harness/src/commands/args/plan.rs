@@ -39,6 +39,7 @@ pub fn of(args: &RunArgs, system: &dyn Database, sandbox: Wanted) -> Result<Plan
     let crash_model = crash_model(args, system, sandbox)?;
     let mut view = faults::View::of(system.capabilities(), args.nodes);
     view.keeps_power = crash_model == CrashModel::Process;
+    view.most_down = most_down(args);
     if args.strict {
         view.promises = view.promises.demands();
     }

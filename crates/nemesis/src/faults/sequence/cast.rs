@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use records::faults::sequence::{Letter, Links, Role, Roles};
 
 use crate::faults::link_faults::Link;
-use crate::faults::prelude::{Cluster, NodeId};
+use crate::faults::prelude::{Cluster, NodeId, Rule};
 
 /// The state of a sequence.
 pub(super) struct Cast<'a> {
@@ -13,10 +13,12 @@ pub(super) struct Cast<'a> {
     /// The nodes that play, in the order in which they get letters.
     nodes: Vec<NodeId>,
     pub(super) letters: BTreeMap<Letter, NodeId>,
-    /// Links that the sequence blocks.
-    pub(super) blocked: BTreeSet<Link>,
+    /// Links that the sequence blocks, each with its own rule.
+    pub(super) blocked: BTreeMap<Link, Rule>,
     /// Nodes that the sequence has crashed or paused.
     pub(super) stopped: BTreeSet<NodeId>,
+    /// Nodes that the sequence has crashed and not started. Such a node still runs if the crash hit only one program.
+    pub(super) crashed: BTreeSet<NodeId>,
 }
 
 impl<'a> Cast<'a> {
@@ -26,7 +28,8 @@ impl<'a> Cast<'a> {
             cluster,
             letters: [(Letter::A, nodes[0])].into(),
             nodes,
-            blocked: BTreeSet::new(),
+            blocked: BTreeMap::new(),
+            crashed: BTreeSet::new(),
             stopped: BTreeSet::new(),
         }
     }
@@ -111,8 +114,8 @@ impl<'a> Cast<'a> {
         partners.retain(|other| {
             !self.stopped.contains(&node)
                 && !self.stopped.contains(other)
-                && !self.blocked.contains(&(node, *other))
-                && !self.blocked.contains(&(*other, node))
+                && !self.blocked.contains_key(&(node, *other))
+                && !self.blocked.contains_key(&(*other, node))
         });
         partners
     }
@@ -128,6 +131,11 @@ impl<'a> Cast<'a> {
         2 * self.partners(node).len() <= self.nodes.len()
     }
 
+    /// Returns true if a node, or the program that the sequence hits, needs a start.
+    pub(super) fn is_down(&self, node: NodeId) -> bool {
+        self.crashed.contains(&node) || !self.cluster.processes().is_running(node)
+    }
+
     pub(super) fn is_whole(&self) -> bool {
         self.blocked.is_empty() && self.stopped.is_empty()
     }
@@ -138,7 +146,7 @@ impl<'a> Cast<'a> {
         let majority = self.majority();
         let is_clean = |inside: NodeId, other: NodeId| {
             let blocks =
-                [(inside, other), (other, inside)].map(|link| self.blocked.contains(&link));
+                [(inside, other), (other, inside)].map(|link| self.blocked.contains_key(&link));
             if majority.contains(&other) {
                 blocks == [false; 2]
             } else {

@@ -35,15 +35,16 @@ impl Player<'_> {
         let backoff = self.backoff();
 
         self.heal_links();
-        let processes = cluster.processes();
         let stopped = Vec::from_iter(std::mem::take(&mut self.cast.stopped));
-        let (paused, down): (Vec<_>, Vec<_>) = stopped
-            .iter()
-            .partition(|node| processes.is_running(**node));
+        let (paused, down): (Vec<_>, Vec<_>) =
+            stopped.iter().partition(|node| !self.cast.is_down(**node));
         self.stage.step_log().note_repair(&paused, "resumed");
         self.stage.resume(&stopped);
         self.start(&down)?;
         self.read_everywhere().await;
+        if self.is_loaded() {
+            self.set_load(false);
+        }
 
         // Each action has a time limit of its own.
         for ending in std::mem::take(&mut self.open_actions) {

@@ -8,6 +8,7 @@
 //! read at every node after each step. Each injection is one sequence, and ends only when all nodes serve again.
 
 mod actions;
+mod cards;
 mod cast;
 mod clients;
 mod ending;
@@ -29,7 +30,9 @@ use stdx::sync::lock;
 
 use super::prelude::*;
 use super::stage::{self, Props, Stage};
+pub(crate) use cards::{form_cards, grid_cards};
 pub use generator::Crashes;
+use generator::grid::{Blow, MEANS, SITUATION, VICTIM, Victim};
 use generator::{Generated, Repertoire};
 use player::{Load, Played};
 
@@ -41,19 +44,26 @@ pub const SEQUENCE: Fault = Fault {
         Setting::new(STEPS, Kind::Steps, "")
             .about("play only this sequence")
             .otherwise("generated"),
-        Setting::new("form", Kind::Words(GENERATED_FORMS), "").about("generate only this kind"),
+        Setting::new(FORM, Kind::Words(GENERATED_FORMS), "").about("generate only this kind"),
+        Setting::new(SITUATION, Kind::Text, "").about(
+            "what the grid's fault meets: quiet, write, election, catch-up, members or an action",
+        ),
+        Setting::new(VICTIM, Kind::Words(Victim::WORDS), "").about("whom the grid's fault hits"),
+        Setting::new(MEANS, Kind::Words(Blow::WORDS), "").about("the grid's fault"),
         Setting::new("crashes", Kind::Words(Crashes::WORDS), "yes")
             .about("whether generated steps may crash nodes"),
         stage::FAILOVER,
+        PROGRAM,
     ],
     // Each step has a limit of its own, and the fault ends with the last one.
     least_time: Duration::from_secs(3600),
     trace: Trace::Clean,
     scenarios: Form::WORDS,
     admits,
-    ..Fault::of::<PlannedSequence>()
+    ..Fault::of::<OnProgram<PlannedSequence>>()
 };
 
+const FORM: &str = "form";
 const GENERATED_FORMS: &[&str] = Form::WORDS.split_at(Form::Given as usize).0;
 
 /// Plays the steps of a scenario while the workload runs. The faults stay in force, and the scenario heals them.
@@ -108,18 +118,37 @@ pub(super) fn takes_votes(action: &str) -> bool {
     [DEMOTE_MEMBER, REMOVE_MEMBER, SET_VOTERS].contains(&action)
 }
 
-fn admits(settings: &Settings, view: &View) -> Result<(), String> {
-    let form = settings.word::<Form>("form");
+/// Returns true if a setting chooses among the cells of the grid.
+fn chooses_cells(settings: &Settings) -> bool {
+    [SITUATION, VICTIM, MEANS]
+        .iter()
+        .any(|name| settings.get(name).is_some())
+}
 
+/// Returns the steps that the database and the settings allow.
+fn repertoire(view: &View, settings: &Settings, failover: Duration) -> Repertoire {
+    let crashes = settings.word("crashes").unwrap_or(Crashes::Yes);
+    Repertoire::of(view, failover, crashes)
+}
+
+fn admits(settings: &Settings, view: &View) -> Result<(), String> {
+    let form = settings.word::<Form>(FORM);
+    let is_other_form = settings.steps().is_some() || form.is_some_and(|form| form != Form::Grid);
+    if chooses_cells(settings) && is_other_form {
+        return Err("situation, victim and means apply only to the form grid: drop them, or drop form and steps".into());
+    }
+
+    let mut repertoire = repertoire(view, settings, Duration::ZERO);
     match settings.steps() {
-        Some(_) if form.is_some() => Err("form applies only to generated sequences: drop it, or drop steps".into()),
-        Some(sequence) => check(sequence, view),
-        None if form == Some(Form::Members)
-            && !Repertoire::of(view, Duration::ZERO, Crashes::Yes).changes_members() =>
-        {
-            Err("the form members needs a system file with the actions add-member and remove-member".into())
+        Some(_) if form.is_some() => {
+            Err("form applies only to generated sequences: drop it, or drop steps".into())
         }
-        None => Ok(()),
+        Some(sequence) => check(sequence, view),
+        None if form == Some(Form::Members) && !repertoire.changes_members() => Err(
+            "the form members needs a system file with the actions add-member and remove-member"
+                .into(),
+        ),
+        None => repertoire.choose_cells(settings),
     }
 }
 
@@ -222,9 +251,14 @@ impl Injector for PlannedSequence {
                 situation: None,
             },
             None => {
-                let crashes = settings.word("crashes").unwrap_or(Crashes::Yes);
-                let repertoire = Repertoire::of(view, failover, crashes);
-                let form = settings.word("form");
+                let mut repertoire = repertoire(view, settings, failover);
+                repertoire
+                    .choose_cells(settings)
+                    .expect("the view has admitted the settings");
+
+                let form = settings
+                    .word(FORM)
+                    .or(chooses_cells(settings).then_some(Form::Grid));
                 generator::generate(&repertoire, form, &view.behaviour, &view.drawn_values, rng)
             }
         };
@@ -272,6 +306,9 @@ impl Injector for PlannedSequence {
     async fn heal(&self, cluster: &Cluster, fault: &Active, before: Counters) -> Healed {
         // An interrupt may have ended the sequence at any step.
         let links = self.props.clear(cluster, fault, before)?;
+        if lock(&self.played).is_loaded {
+            cluster.set_quiet(true);
+        }
         actions::undo(cluster, &self.played).await;
 
         let played = std::mem::take(&mut *lock(&self.played));
@@ -279,7 +316,7 @@ impl Injector for PlannedSequence {
 
         let traffic = stage::describe_traffic(&links);
         let mut taken = self.steps.steps.iter().take(played.taken);
-        let blocks_links = taken.any(|step| matches!(step, Step::Block(..)));
+        let blocks_links = taken.any(Step::blocks_links);
         let missed_links = (blocks_links && traffic.is_empty()).then(|| no_traffic(cluster));
 
         let mut clauses = stage::describe_harms(&cluster.harms_of(fault.id));

@@ -20,6 +20,7 @@ use tokio::time::timeout_at;
 use super::actions::{Actions, DoneWhen, Ending};
 use super::cast::Cast;
 use super::clients::Clients;
+use crate::faults::link_faults::Link;
 use crate::faults::prelude::*;
 use crate::faults::stage::Stage;
 use cluster::health::orders;
@@ -45,6 +46,8 @@ pub(super) struct Played {
     pub(super) cast: BTreeMap<Letter, NodeId>,
     /// True if the cluster was not ready, so that no step was taken.
     pub(super) skipped: bool,
+    /// True while a step lets the run's workload run.
+    pub(super) is_loaded: bool,
     /// Number of steps that have run to their end.
     pub(super) taken: usize,
     /// The nodes whose removal was acknowledged, since the last request that could add a node.
@@ -241,21 +244,27 @@ impl<'a> Player<'a> {
             self.await_message(next);
         }
 
-        if !matches!(step, Step::Write { .. } | Step::Wait(_)) {
+        if !matches!(step, Step::Write { .. } | Step::Load { .. } | Step::Wait(_)) {
             self.clients.note_fault();
         }
 
         let is_hurried = is_trigger || is_held;
         let repairs = matches!(
             step,
-            Step::Heal | Step::Block(..) | Step::Process(Control::Start | Control::Resume, _)
+            Step::Heal
+                | Step::Release(_)
+                | Step::Block(..)
+                | Step::Process(Control::Start | Control::Resume, _)
         );
         if repairs && !is_hurried && before.is_some() {
             self.stage.cluster.hold().wait_for_check().await;
         }
         match step {
-            Step::Block(means, links) => self.block(*means, links),
+            Step::Block(means, links) => self.block(*means, links, BTreeMap::new()),
+            Step::AlsoBlock(means, links) => self.block(*means, links, self.cast.blocked.clone()),
             Step::Heal => self.heal_links(),
+            Step::Release(links) => self.release(links),
+            Step::Load { is_on } => self.set_load(*is_on),
             Step::Process(control, roles) => self.control(*control, roles).await?,
             Step::Write { count, node } => self.write(*count, *node, is_hurried).await,
             Step::Run {
@@ -340,7 +349,8 @@ impl<'a> Player<'a> {
         );
     }
 
-    fn block(&mut self, means: Means, links: &Links) {
+    /// Blocks links beside those in `kept`, and restores all others.
+    fn block(&mut self, means: Means, links: &Links, kept: BTreeMap<Link, Rule>) {
         let is_one_way = matches!(links, Links::From(_) | Links::To(_) | Links::OneWay(..));
         let rule = match means {
             Means::Cut if is_one_way => self.stage.one_way_cut(),
@@ -351,15 +361,12 @@ impl<'a> Player<'a> {
 
         let leader = self.cast.node(Role::Leader);
         let was_whole = self.cast.is_whole();
-        self.cast.blocked = self.cast.links(links, &self.stage.props.links.0);
-
-        self.stage.wire(|from, to| {
-            if self.cast.blocked.contains(&(from, to)) {
-                rule.clone()
-            } else {
-                Rule::Pass
-            }
-        });
+        let links = self.cast.links(links, &self.stage.props.links.0);
+        self.cast.blocked = kept;
+        self.cast
+            .blocked
+            .extend(links.into_iter().map(|link| (link, rule.clone())));
+        self.wire();
 
         // The other nodes notice a reset at once, which would make failovers seem faster than they are.
         let is_clean_loss = was_whole
@@ -372,7 +379,33 @@ impl<'a> Player<'a> {
     pub(super) fn heal_links(&mut self) {
         self.cast.blocked.clear();
         self.lost_leader = None;
-        self.stage.connect_all();
+        self.wire();
+    }
+
+    fn release(&mut self, links: &Links) {
+        let links = self.cast.links(links, &self.stage.props.links.0);
+        self.cast.blocked.retain(|link, _| !links.contains(link));
+        self.lost_leader = None;
+        self.wire();
+    }
+
+    fn wire(&self) {
+        let blocked = &self.cast.blocked;
+        self.stage
+            .wire(|from, to| blocked.get(&(from, to)).cloned().unwrap_or_default());
+    }
+
+    pub(super) fn is_loaded(&self) -> bool {
+        lock(self.played).is_loaded
+    }
+
+    pub(super) fn set_load(&self, is_on: bool) {
+        let steps = self.stage.step_log();
+        let state = if is_on { "started" } else { "stopped" };
+        steps.end(steps.begin(None, &[], format!("the workload was {state}")));
+
+        lock(self.played).is_loaded = is_on;
+        self.stage.cluster.set_quiet(!is_on);
     }
 
     async fn control(&mut self, control: Control, roles: &Roles) -> Result<(), String> {
@@ -382,15 +415,18 @@ impl<'a> Player<'a> {
 
         // The other nodes stay down, because a later step means to start them.
         if control == Control::Restart && *roles == Roles::All {
-            nodes.retain(|node| processes.is_running(*node));
+            nodes.retain(|node| !self.cast.is_down(*node));
         }
         if matches!(control, Control::Crash | Control::Restart) {
             self.stage.kill_at_once(&nodes).await?;
         }
 
         match control {
-            Control::Crash => {}
-            Control::Start | Control::Restart => self.start(&nodes)?,
+            Control::Crash => self.cast.crashed.extend(&nodes),
+            Control::Start | Control::Restart => {
+                self.cast.crashed.retain(|node| !nodes.contains(node));
+                self.start(&nodes)?;
+            }
             Control::Pause => self.stage.pause(&nodes)?,
             Control::Resume => {
                 self.stage.step_log().note_repair(&nodes, "resumed");
@@ -399,7 +435,7 @@ impl<'a> Player<'a> {
         }
 
         for node in nodes {
-            if processes.is_running(node) && !processes.is_paused(node) {
+            if !self.cast.is_down(node) && !processes.is_paused(node) {
                 self.cast.stopped.remove(&node);
             } else {
                 self.cast.stopped.insert(node);
@@ -518,6 +554,9 @@ impl<'a> Player<'a> {
         let cluster = self.stage.cluster;
         if self.load == Load::Workload {
             return cluster.serving().stepped();
+        }
+        if self.is_loaded() {
+            cluster.serving().stepped();
         }
 
         let mut nodes = self.stage.nodes.clone();

@@ -1,5 +1,6 @@
 //! The steps of a sequence that wait for an event.
 
+use std::sync::OnceLock;
 use std::time::Instant;
 
 use cluster::deployment::Reports;
@@ -89,6 +90,7 @@ impl Player<'_> {
         });
 
         self.load == Load::Ordered
+            && !self.is_loaded()
             && self.cast.is_whole()
             && !self.changes_members
             && !cluster.members().has_unconfirmed_change()
@@ -179,7 +181,7 @@ impl Player<'_> {
         cluster.serving().set_awaited(true);
         let has_served = stage::wait_for_service(cluster, CORE_SHOWS).await;
         cluster.serving().set_awaited(false);
-        cluster.set_quiet(true);
+        cluster.set_quiet(!self.is_loaded());
         has_served
     }
 
@@ -192,6 +194,7 @@ impl Player<'_> {
         }
 
         let began = Instant::now();
+        let first_position = OnceLock::new();
         let are_level = || {
             let fresh = cluster.members().statuses_among(&majority, began);
             let leaders = fresh.iter().filter(|(_, status)| status.role.leads());
@@ -199,10 +202,14 @@ impl Player<'_> {
                 return false;
             };
 
+            // While the workload writes, a follower may never be level with the leader.
+            let goal = if self.is_loaded() {
+                *first_position.get_or_init(|| leader.progress())
+            } else {
+                leader.progress()
+            };
             fresh.len() == majority.len()
-                && fresh
-                    .iter()
-                    .all(|(_, status)| status.progress() >= leader.progress())
+                && fresh.iter().all(|(_, status)| status.progress() >= goal)
         };
         self.poll(deadline, are_level).await
     }

@@ -7,13 +7,7 @@ use super::{Control, Role, Roles, Sequence, Step};
 impl Sequence {
     /// Returns the steps that end the faults which the last step leaves in force, in the order of the player.
     pub fn ending(&self) -> Vec<Step> {
-        let mut steps = self.steps.iter();
-        let last_change = steps.rfind(|step| matches!(step, Step::Block(..) | Step::Heal));
-        let mut ending = Vec::from_iter(
-            last_change
-                .filter(|step| **step != Step::Heal)
-                .map(|_| Step::Heal),
-        );
+        let mut ending = Vec::from_iter(self.leaves_links_blocked().then_some(Step::Heal));
 
         for (harm, repair) in [
             (Control::Pause, Control::Resume),
@@ -23,6 +17,24 @@ impl Sequence {
             ending.extend(nodes.map(|nodes| Step::Process(repair, nodes)));
         }
         ending
+    }
+
+    /// Returns true if a block may still be in force after the last step.
+    fn leaves_links_blocked(&self) -> bool {
+        let mut blocks = Vec::new();
+        for step in &self.steps {
+            match step {
+                Step::Block(_, links) => blocks = vec![links],
+                Step::AlsoBlock(_, links) => blocks.push(links),
+                Step::Heal => blocks.clear(),
+                // Another node may have led at the block.
+                Step::Release(links) if !links.roles().contains(&Role::Leader) => {
+                    blocks.retain(|blocked| *blocked != links);
+                }
+                _ => {}
+            }
+        }
+        !blocks.is_empty()
     }
 
     /// Returns the nodes that a harm has hit and no later step has repaired. `None` if there are none.

@@ -43,8 +43,17 @@ pub struct Sequence {
 pub enum Step {
     /// Blocks these links, and restores all others.
     Block(Means, Links),
+    /// Blocks these links, and leaves all others as they are.
+    AlsoBlock(Means, Links),
     /// Restores all links.
     Heal,
+    /// Restores only these links.
+    Release(Links),
+    /// Starts or stops the run's workload.
+    Load {
+        /// True if the workload runs during the following steps.
+        is_on: bool,
+    },
     /// Acts on the processes of nodes.
     Process(Control, Roles),
     /// Sends writes to one node at the same time.
@@ -171,6 +180,8 @@ word_enum! {
         Members = "members",
         /// Any steps in any order.
         Random = "random",
+        /// One situation, one victim and one means. Every further ingredient is a coin flip.
+        Grid = "grid",
         /// The user or an earlier run has given the steps.
         Given = "given",
     }
@@ -200,21 +211,36 @@ impl Roles {
     }
 }
 
+impl Links {
+    fn roles(&self) -> Vec<Role> {
+        match self {
+            Links::Around(nodes) | Links::From(nodes) | Links::To(nodes) => nodes.listed().into(),
+            Links::Between(from, to) | Links::OneWay(from, to) => vec![*from, *to],
+        }
+    }
+}
+
 impl Step {
     /// Returns the single nodes that the step names.
     pub fn roles(&self) -> Vec<Role> {
         match self {
-            Step::Block(_, Links::Around(nodes) | Links::From(nodes) | Links::To(nodes))
-            | Step::Process(_, nodes) => nodes.listed().into(),
-            Step::Block(_, Links::Between(from, to) | Links::OneWay(from, to))
-            | Step::Wait(Event::Message { from, to, .. }) => vec![*from, *to],
+            Step::Block(_, links) | Step::AlsoBlock(_, links) | Step::Release(links) => {
+                links.roles()
+            }
+            Step::Process(_, nodes) => nodes.listed().into(),
+            Step::Wait(Event::Message { from, to, .. }) => vec![*from, *to],
             Step::Write { node, .. } => vec![*node],
             Step::Run { nodes, targets, .. } => {
                 let targets = targets.iter().flat_map(Roles::listed);
                 nodes.listed().iter().chain(targets).copied().collect()
             }
-            Step::Heal | Step::Wait(_) => Vec::new(),
+            Step::Heal | Step::Load { .. } | Step::Wait(_) => Vec::new(),
         }
+    }
+
+    /// Returns true if the step blocks links.
+    pub fn blocks_links(&self) -> bool {
+        matches!(self, Step::Block(..) | Step::AlsoBlock(..))
     }
 
     /// Returns true if the step waits for a message.
@@ -225,11 +251,16 @@ impl Step {
     /// Returns the name of the plain fault or of the action that does the same. `None` if the step does no harm.
     pub fn acts_as(&self) -> Option<&str> {
         match self {
-            Step::Block(..) => Some(PARTITION.name),
+            Step::Block(..) | Step::AlsoBlock(..) => Some(PARTITION.name),
             Step::Process(Control::Crash | Control::Restart, _) => Some(KILL.name),
             Step::Process(Control::Pause, _) => Some(PAUSE.name),
             Step::Run { action, .. } => Some(action),
-            Step::Process(..) | Step::Heal | Step::Write { .. } | Step::Wait(_) => None,
+            Step::Process(..)
+            | Step::Heal
+            | Step::Release(_)
+            | Step::Load { .. }
+            | Step::Write { .. }
+            | Step::Wait(_) => None,
         }
     }
 }

@@ -97,7 +97,8 @@ impl Step {
     fn undoes(&self, earlier: &Step) -> bool {
         matches!(
             (earlier, self),
-            (Step::Block(..), Step::Heal)
+            (Step::Block(..) | Step::AlsoBlock(..), Step::Heal)
+                | (Step::Load { is_on: true }, Step::Load { is_on: false })
                 | (
                     Step::Process(Control::Crash, _),
                     Step::Process(Control::Start, _)
@@ -118,6 +119,8 @@ impl Step {
             Step::Block(Means::Cut, Links::From(nodes) | Links::To(nodes)) => {
                 vec![Step::Block(Means::Cut, Links::Around(nodes.clone()))]
             }
+            Step::AlsoBlock(means, links) => vec![Step::Block(*means, links.clone())],
+            Step::Release(_) => vec![Step::Heal],
             Step::Write { count: 2.., node } => vec![Step::Write {
                 count: 1,
                 node: *node,

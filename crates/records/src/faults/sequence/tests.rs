@@ -5,7 +5,7 @@ use super::*;
 const EVERY_STEP: &str = "cut B; hold A+leader; reset from B; cut to B; cut from A to B; hold between A and leader; heal; \
     crash B; start all; restart A+B; pause leader; resume all; write at A; write 12 at leader; run snapshot at all; \
     run set-voters at A for A+C; wait for leader; wait for service; wait for catch-up; \
-    wait for message 3 from B to A; wait 250ms";
+    wait for message 3 from B to A; wait 250ms; load on; also hold from A to B; also cut B; heal from A to B; heal B; load off";
 
 fn parsed(text: &str) -> Sequence {
     text.parse().unwrap()
@@ -15,7 +15,7 @@ fn parsed(text: &str) -> Sequence {
 fn every_step_is_printed_as_it_was_read() {
     let sequence = parsed(EVERY_STEP);
 
-    assert_eq!(sequence.steps.len(), 21);
+    assert_eq!(sequence.steps.len(), 27);
     assert_eq!(sequence.to_string(), EVERY_STEP);
     assert_eq!(sequence.least_nodes(), 3);
     assert!(!EVERY_STEP.contains([',', ':', '=']));
@@ -37,6 +37,9 @@ fn a_wrong_step_is_named_with_its_right_form() {
         ),
         ("cut n2", "capital letter"),
         ("cut all", "one side"),
+        ("also pause B", "'also hold from A to B'"),
+        ("heal from A to", "'heal from A to B'"),
+        ("load", "'load on'"),
         ("cut from A to A", "no link to itself"),
         ("write 0 at A", "from 1 to 1000"),
         ("run snapshot", "'run ACTION at A'"),
@@ -62,6 +65,20 @@ fn sentences_name_a_role_at_the_first_mention_of_its_letter() {
             "Cut off A instead of B.",
             "Wait until the majority has a leader.",
             "Crash and restart C.",
+        ]
+    );
+}
+
+#[test]
+fn sentences_say_which_other_links_stay_blocked() {
+    let sequence = parsed("cut A; also hold from B to C; heal to A; cut B");
+
+    assert_eq!(
+        sequence.sentences(false, &|_, _, _| None)[1..],
+        [
+            "Hold back the messages from B to C, and leave the other links as they are.",
+            "Restore only the links from the other nodes to A.",
+            "Cut off B, and restore all other links.",
         ]
     );
 }
@@ -113,6 +130,9 @@ fn the_ending_repairs_exactly_the_faults_that_are_left() {
         ("crash B; cut A; pause C", "heal; resume C; start B"),
         ("cut A; heal; crash B+C; start B", "start C"),
         ("pause B; crash B", "start B"),
+        ("hold from A; also hold to A; heal from A", "heal"),
+        ("hold from A; also cut B; heal B; heal from A", ""),
+        ("hold leader; wait for leader; heal leader", "heal"),
         ("pause B; crash C; restart all", "start C"),
         ("crash leader; wait for leader; start leader", "start all"),
         ("pause all; resume all; crash B; restart B", ""),

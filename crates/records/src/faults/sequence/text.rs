@@ -22,9 +22,9 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 const QUOTED: usize = 60;
 
 /// The words with which a step can begin.
-const VERBS: [&str; 12] = [
+const VERBS: [&str; 14] = [
     "cut", "hold", "reset", "heal", "crash", "start", "restart", "pause", "resume", "write", "run",
-    "wait",
+    "wait", "also", "load",
 ];
 
 impl FromStr for Sequence {
@@ -62,7 +62,7 @@ fn step(text: &str) -> Result<Step, String> {
     let (&verb, rest) = words.split_first().ok_or("it is empty")?;
 
     if let Some(means) = Means::named(verb) {
-        return Ok(Step::Block(means, links(means, rest)?));
+        return Ok(Step::Block(means, links(verb, rest)?));
     }
     if let Some(control) = Control::named(verb) {
         return match rest {
@@ -73,7 +73,15 @@ fn step(text: &str) -> Result<Step, String> {
 
     match (verb, rest) {
         ("heal", []) => Ok(Step::Heal),
-        ("heal", _) => Err("write only 'heal', which restores all links".into()),
+        ("heal", rest) => links(verb, rest).map(Step::Release),
+        ("also", [word, rest @ ..]) if let Some(means) = Means::named(word) => Ok(Step::AlsoBlock(
+            means,
+            links(&format!("also {means}"), rest)?,
+        )),
+        ("also", _) => Err("write 'also cut B', 'also reset B' or 'also hold from A to B'".into()),
+        ("load", ["on"]) => Ok(Step::Load { is_on: true }),
+        ("load", ["off"]) => Ok(Step::Load { is_on: false }),
+        ("load", _) => Err("write 'load on' or 'load off'".into()),
         ("write", ["at", node]) => Ok(Step::Write {
             count: 1,
             node: node.parse()?,
@@ -99,7 +107,7 @@ fn step(text: &str) -> Result<Step, String> {
     }
 }
 
-fn links(means: Means, words: &[&str]) -> Result<Links, String> {
+fn links(verb: &str, words: &[&str]) -> Result<Links, String> {
     match words {
         [nodes] => Ok(Links::Around(some_nodes(nodes)?)),
         ["from", nodes] => Ok(Links::From(some_nodes(nodes)?)),
@@ -107,7 +115,7 @@ fn links(means: Means, words: &[&str]) -> Result<Links, String> {
         ["from", from, "to", to] => link(from, to).map(|(from, to)| Links::OneWay(from, to)),
         ["between", from, "and", to] => link(from, to).map(|(from, to)| Links::Between(from, to)),
         _ => Err(format!(
-            "write '{means} B', '{means} from B', '{means} to B', '{means} from A to B' or '{means} between A and B'"
+            "write '{verb} B', '{verb} from B', '{verb} to B', '{verb} from A to B' or '{verb} between A and B'"
         )),
     }
 }
@@ -238,7 +246,11 @@ impl fmt::Display for Step {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Step::Block(means, links) => write!(f, "{means} {links}"),
+            Step::AlsoBlock(means, links) => write!(f, "also {means} {links}"),
             Step::Heal => f.write_str("heal"),
+            Step::Release(links) => write!(f, "heal {links}"),
+            Step::Load { is_on: true } => f.write_str("load on"),
+            Step::Load { is_on: false } => f.write_str("load off"),
             Step::Process(control, nodes) => write!(f, "{control} {nodes}"),
             Step::Write { count: 1, node } => write!(f, "write at {node}"),
             Step::Write { count, node } => write!(f, "write {count} at {node}"),

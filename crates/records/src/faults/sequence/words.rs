@@ -36,8 +36,14 @@ struct Narrator<'a> {
     knows_roles: bool,
     /// Letters that an earlier sentence has used.
     introduced: BTreeSet<Letter>,
-    /// The block that is in force.
-    blocked: Option<(Means, &'a Links)>,
+    blocked: Option<Blocked<'a>>,
+}
+
+/// The blocks that are in force.
+enum Blocked<'a> {
+    One(Means, &'a Links),
+    /// Steps have added or released single blocks.
+    Several,
 }
 
 impl<'a> Narrator<'a> {
@@ -45,10 +51,23 @@ impl<'a> Narrator<'a> {
         self.position += 1;
         match step {
             Step::Block(means, links) => self.block(*means, links),
+            Step::AlsoBlock(means, links) => {
+                self.blocked = Some(Blocked::Several);
+                format!(
+                    "{}, and leave the other links as they are",
+                    self.blocking(*means, links)
+                )
+            }
             Step::Heal => {
                 self.blocked = None;
                 "Restore all links".into()
             }
+            Step::Release(links) => {
+                self.blocked = Some(Blocked::Several);
+                format!("Restore only the links {}", self.place(links))
+            }
+            Step::Load { is_on: true } => "Start the workload".into(),
+            Step::Load { is_on: false } => "Stop the workload".into(),
             Step::Process(control, nodes) => {
                 let verb = match control {
                     Control::Crash => "Crash",
@@ -78,10 +97,10 @@ impl<'a> Narrator<'a> {
     }
 
     fn block(&mut self, means: Means, links: &'a Links) -> String {
-        let earlier = self.blocked.replace((means, links));
+        let earlier = self.blocked.replace(Blocked::One(means, links));
 
         if let (Means::Cut, Links::Around(nodes)) = (means, links)
-            && let Some((Means::Cut, Links::Around(before))) = earlier
+            && let Some(Blocked::One(Means::Cut, Links::Around(before))) = earlier
         {
             let now = self.nodes(nodes);
 
@@ -92,8 +111,22 @@ impl<'a> Narrator<'a> {
             return format!("Cut off {now} instead of {}", self.nodes(before));
         }
 
-        let place = match links {
-            Links::Around(nodes) if means == Means::Cut => self.nodes(nodes),
+        let rest = earlier.map_or("", |_| ", and restore all other links");
+        self.blocking(means, links) + rest
+    }
+
+    fn blocking(&mut self, means: Means, links: &Links) -> String {
+        let verb = match (means, links) {
+            (Means::Cut, Links::Around(nodes)) => return format!("Cut off {}", self.nodes(nodes)),
+            (Means::Cut, _) => "Drop the messages",
+            (Means::Hold, _) => "Hold back the messages",
+            (Means::Reset, _) => "Reset and refuse the connections",
+        };
+        format!("{verb} {}", self.place(links))
+    }
+
+    fn place(&mut self, links: &Links) -> String {
+        match links {
             Links::Around(nodes) => format!("between {} and the other nodes", self.nodes(nodes)),
             Links::From(nodes) => format!("from {} to the other nodes", self.nodes(nodes)),
             Links::To(nodes) => format!("from the other nodes to {}", self.nodes(nodes)),
@@ -101,15 +134,7 @@ impl<'a> Narrator<'a> {
                 format!("between {} and {}", self.node(*from), self.node(*to))
             }
             Links::OneWay(from, to) => format!("from {} to {}", self.node(*from), self.node(*to)),
-        };
-        let verb = match (means, links) {
-            (Means::Cut, Links::Around(_)) => "Cut off",
-            (Means::Cut, _) => "Drop the messages",
-            (Means::Hold, _) => "Hold back the messages",
-            (Means::Reset, _) => "Reset and refuse the connections",
-        };
-        let rest = earlier.map_or("", |_| ", and restore all other links");
-        format!("{verb} {place}{rest}")
+        }
     }
 
     fn wait(&mut self, event: Event) -> String {

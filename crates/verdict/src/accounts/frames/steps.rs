@@ -93,6 +93,11 @@ fn of_sequence<'a>(
         if role != Role::Leader {
             return played.node_of(role);
         }
+
+        // The record of such a step also has the nodes of the blocks that stay in force.
+        if matches!(step, Step::AlsoBlock(..) | Step::Release(_)) {
+            return None;
+        }
         let lettered = Vec::from_iter(step.roles().into_iter().map(|role| played.node_of(role)));
         let record = of_steps.iter().find(|it| it.position == Some(position))?;
         let mut nodes = record.nodes.iter().map(|node| names.of(node).to_owned());

@@ -4,9 +4,11 @@ use std::ops::Range;
 
 use cluster::deployment::actions::{On, SET_VOTERS, TRANSFER_LEADER};
 use cluster::health::behaviour::Behaviour;
-use records::faults::sequence::{Control, Event, Letter, Links, Means, Role, Roles, Step};
+use records::faults::sequence::{
+    Control, Event, Form, Letter, Links, Means, Role, Roles, Sequence, Step,
+};
 
-use super::Repertoire;
+use super::{Generated, Repertoire, Task};
 use crate::faults::prelude::*;
 
 /// The first leader.
@@ -17,9 +19,9 @@ const LAST_MESSAGE: u32 = 12;
 /// Share of the waits for a later message than a situation is known to have. Such a wait is often in vain.
 const FURTHER: f64 = 0.06;
 /// Numbers of writes in a burst. One log is then longer than another by more than a few entries.
-const BURST: Range<u32> = 4..13;
+pub(super) const BURST: Range<u32> = 4..13;
 /// Numbers of writes in a flood. It fills the windows of replication, and makes a database take a snapshot by itself.
-const FLOOD: Range<u32> = 30..130;
+pub(super) const FLOOD: Range<u32> = 30..130;
 
 /// The ways in which nodes can be absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +33,8 @@ pub(super) enum Absence {
     OneWay,
     /// One link of one of them is blocked.
     OneLink,
+    /// The links of one of them begin to hold their messages one after another, and release them in another order.
+    Staged,
     Crashed,
     Paused,
 }
@@ -59,6 +63,8 @@ pub(super) struct Draft<'a> {
     /// Number of the letters in use.
     letters: u8,
     absent: Option<(Vec<Role>, Absence)>,
+    /// The links of a staged absence that still hold their messages.
+    held: Vec<Links>,
 }
 
 impl<'a> Draft<'a> {
@@ -77,6 +83,15 @@ impl<'a> Draft<'a> {
             leader: A,
             letters: 1,
             absent: None,
+            held: Vec::new(),
+        }
+    }
+
+    pub(super) fn finish(self, form: Form) -> Generated {
+        Generated {
+            sequence: Sequence { steps: self.steps },
+            form,
+            situation: self.situation,
         }
     }
 
@@ -104,6 +119,13 @@ impl<'a> Draft<'a> {
             return Role::Named(Letter(self.letters - 1));
         }
         used.choose(self.rng).copied().unwrap_or(A)
+    }
+
+    /// Returns all nodes that are none of `others`.
+    pub(super) fn nodes_beside(&mut self, others: &[Role]) -> Vec<Role> {
+        self.letters = self.repertoire.nodes;
+        let all = (0..self.letters).map(|letter| Role::Named(Letter(letter)));
+        all.filter(|role| !others.contains(role)).collect()
     }
 
     /// Picks a node that probably follows, and is not absent.
@@ -140,7 +162,7 @@ impl<'a> Draft<'a> {
         ways.retain(|(way, _)| match way {
             Absence::Crashed => self.may_crash,
             Absence::Paused => self.repertoire.may_pause,
-            Absence::Isolated | Absence::Disconnected | Absence::OneWay | Absence::OneLink => true,
+            _ => true,
         });
         self.pick(&ways)
     }
@@ -161,10 +183,19 @@ impl<'a> Draft<'a> {
                 peer if victims.contains(&peer) => Step::Block(self.means(), Links::Around(roles)),
                 peer => Step::Block(self.means(), Links::Between(victims[0], peer)),
             },
+            // The role `leader` may stand for another node at each stage.
+            Absence::Staged if victims[0] == Role::Leader => {
+                Step::Block(Means::Hold, Links::Around(roles))
+            }
+            Absence::Staged => return self.hold_in_stages(victims[0]),
             Absence::Crashed => Step::Process(Control::Crash, roles),
             Absence::Paused => Step::Process(Control::Pause, roles),
         };
+        self.take_away_by(step, victims, absence);
+    }
 
+    /// Does the same with this step.
+    pub(super) fn take_away_by(&mut self, step: Step, victims: Vec<Role>, absence: Absence) {
         // The absent nodes must not come back first, or the old majority would repair them. But a step for all nodes
         // would undo the new fault.
         let comeback = self.comeback();
@@ -182,6 +213,52 @@ impl<'a> Draft<'a> {
         self.absent = Some((victims, absence));
     }
 
+    /// Holds two or more of the links between a node and two other nodes, one link after another.
+    fn hold_in_stages(&mut self, node: Role) {
+        let first = self.node_beside(&[node]);
+        let second = self.node_beside(&[node, first]);
+        let mut held = Vec::new();
+        for peer in [first, second] {
+            held.extend([Links::OneWay(node, peer), Links::OneWay(peer, node)]);
+        }
+        held.shuffle(self.rng);
+        held.truncate(self.rng.random_range(2..=held.len()));
+
+        self.take_away_by(
+            Step::Block(Means::Hold, held[0].clone()),
+            vec![node],
+            Absence::Staged,
+        );
+        for links in &held[1..] {
+            self.pass_stage();
+            self.steps.push(Step::AlsoBlock(Means::Hold, links.clone()));
+        }
+        self.held = held;
+    }
+
+    /// Releases the links of a staged absence one after another, except for the last link.
+    pub(super) fn release_in_stages(&mut self) {
+        let mut held = std::mem::take(&mut self.held);
+        held.shuffle(self.rng);
+
+        for links in held.into_iter().skip(1) {
+            self.steps.push(Step::Release(links));
+            self.pass_stage();
+        }
+    }
+
+    /// Lets messages pile up or arrive between two stages.
+    fn pass_stage(&mut self) {
+        if self.chance(0.5) {
+            self.wait(0.0..0.5);
+        } else {
+            self.steps.push(Step::Write {
+                count: 1,
+                node: self.leader,
+            });
+        }
+    }
+
     /// Blocks the link between a follower and the leader of a whole cluster.
     pub(super) fn separate_from_leader(&mut self, follower: Role) {
         let step = Step::Block(self.means(), Links::Between(self.leader, follower));
@@ -195,6 +272,7 @@ impl<'a> Draft<'a> {
 
     /// Lets the absent nodes come back.
     pub(super) fn bring_back(&mut self) {
+        self.release_in_stages();
         let comeback = self.comeback();
         self.steps.extend(comeback);
     }
@@ -202,6 +280,7 @@ impl<'a> Draft<'a> {
     /// Returns the step with which the absent nodes come back, and forgets them.
     fn comeback(&mut self) -> Option<Step> {
         let (roles, absence) = self.absent.take()?;
+        self.held.clear();
 
         // A node that was the leader at its fault has no name any more.
         let roles = if roles.contains(&Role::Leader) {
@@ -210,11 +289,9 @@ impl<'a> Draft<'a> {
             Roles::These(roles)
         };
         Some(match absence {
-            Absence::Isolated | Absence::Disconnected | Absence::OneWay | Absence::OneLink => {
-                Step::Heal
-            }
             Absence::Crashed => Step::Process(Control::Start, roles),
             Absence::Paused => Step::Process(Control::Resume, roles),
+            _ => Step::Heal,
         })
     }
 
@@ -314,10 +391,12 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn run_task(&mut self, leader: Role) {
-        let Some(task) = self.repertoire.tasks.choose(self.rng) else {
-            return;
-        };
+        if let Some(task) = self.repertoire.tasks.choose(self.rng) {
+            self.run_this_task(task, leader);
+        }
+    }
 
+    pub(super) fn run_this_task(&mut self, task: &Task, leader: Role) {
         let nodes = self.place(leader, task.on);
         let targets = task.has_target.then(|| self.other_node().into());
         self.run(&task.name, nodes, targets);

@@ -3,7 +3,7 @@
 //! Most published bugs of replication need one node whose state has become stale, and then a majority that depends on
 //! that node. A write in between often repairs the state, so many sequences have none there.
 
-use records::faults::sequence::{Control, Event, Form, Links, Means, Role, Roles, Sequence, Step};
+use records::faults::sequence::{Control, Event, Form, Links, Means, Role, Roles, Step};
 
 use super::Generated;
 use super::draft::{A, Absence, Draft, Happening};
@@ -88,7 +88,7 @@ impl Draft<'_> {
 
     pub(super) fn of_form(mut self, form: Form, situation: Situation) -> Generated {
         match form {
-            Form::Absence | Form::Given => self.absences(0),
+            Form::Absence | Form::Grid | Form::Given => self.absences(0),
             Form::Members => self.absences(8),
             Form::Message => self.interruption(situation),
             Form::Random => self.walk(),
@@ -98,11 +98,7 @@ impl Draft<'_> {
         if form == Form::Members && !changes_members && self.can(Happening::MemberChange) {
             self.change_members(self.leader);
         }
-        Generated {
-            sequence: Sequence { steps: self.steps },
-            form,
-            situation: self.situation,
-        }
+        self.finish(form)
     }
 
     /// One minority after another is absent. `members` is the weight of changes of members among the events.
@@ -240,7 +236,7 @@ impl Draft<'_> {
     }
 
     /// Ends a sequence with the question whether the last majority works.
-    fn let_majority_work(&mut self) {
+    pub(super) fn let_majority_work(&mut self) {
         let event = self.pick(&[(Event::Service, 3), (Event::Leader, 1)]);
         self.wait_for(event);
     }
@@ -310,7 +306,7 @@ impl Draft<'_> {
     }
 
     /// Begins a step of the protocol. Returns two nodes that talk to each other in it.
-    fn provoke(&mut self, situation: Situation) -> [Role; 2] {
+    pub(super) fn provoke(&mut self, situation: Situation) -> [Role; 2] {
         match situation {
             Situation::Rejoin => {
                 let laggard = self.let_fall_behind(false);
@@ -414,6 +410,9 @@ impl Draft<'_> {
         let mut happenings = AT_MAJORITY.to_vec();
         happenings.push((Happening::MemberChange, 1));
 
+        let mut absences = ABSENCES.to_vec();
+        absences.push((Absence::Staged, 2));
+
         let length = self.rng.random_range(3..=9);
         let mut has_fault = false;
         while self.steps.len() < length || !has_fault {
@@ -422,7 +421,7 @@ impl Draft<'_> {
 
             match self.rng.random_range(0..10) {
                 0..3 if !self.absent().contains(&node) => {
-                    let absence = self.absence(&ABSENCES);
+                    let absence = self.absence(&absences);
                     self.take_away(vec![node], absence);
                     has_fault = true;
                 }

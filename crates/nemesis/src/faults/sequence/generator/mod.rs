@@ -5,6 +5,7 @@
 
 mod draft;
 mod forms;
+pub(super) mod grid;
 #[cfg(test)]
 mod tests;
 
@@ -19,13 +20,15 @@ use stdx::word::word_enum;
 
 use crate::faults::prelude::*;
 use draft::Draft;
+use grid::Cell;
 
 /// The weight of each form.
-const FORMS: [(Form, u32); 4] = [
+const FORMS: [(Form, u32); 5] = [
     (Form::Absence, 7),
     (Form::Message, 8),
     (Form::Members, 3),
     (Form::Random, 2),
+    (Form::Grid, 5),
 ];
 
 /// The weight of [`Form::Members`] if a removed node ends. The node then returns without data, which takes as long as several
@@ -75,6 +78,8 @@ pub(super) struct Repertoire {
     member_changes: Vec<&'static str>,
     ends_removed_nodes: bool,
     tasks: Vec<Task>,
+    /// The cells of the grid that the settings have chosen. `None` stands for all cells.
+    chosen_cells: Option<Vec<Cell>>,
 }
 
 /// An action that changes neither the leader nor the members.
@@ -134,6 +139,7 @@ impl Repertoire {
             member_changes,
             ends_removed_nodes: removal.is_some_and(|action| action.ends_target),
             tasks,
+            chosen_cells: None,
         }
     }
 
@@ -142,7 +148,7 @@ impl Repertoire {
     }
 
     /// Returns the forms that this database allows, with their weights.
-    fn forms(&self) -> Vec<(Form, u32)> {
+    pub(super) fn forms(&self) -> Vec<(Form, u32)> {
         let mut forms = Vec::new();
         for (form, weight) in FORMS {
             match form {
@@ -190,14 +196,22 @@ pub(super) fn generate(
     // All candidates share the situation. Otherwise the situations that need few steps would crowd out the others.
     let situation = Draft::new(repertoire, earlier, rng).pick_situation();
 
+    let cell = (form == Form::Grid).then(|| repertoire.pick_cell(rng));
+
+    // A preference for short sequences would bias the coin flips of the grid.
     let played = earlier.played();
-    let wanted = 1 + SHORT_UNTIL.iter().filter(|until| played < **until).count();
+    let rivals = SHORT_UNTIL.iter().filter(|until| played < **until).count();
+    let wanted = if cell.is_some() { 1 } else { 1 + rivals };
     let is_tried = |generated: &Generated| earlier.has_played(generated.sequence.digest());
 
     let mut candidates = Vec::new();
     let mut untried = 0;
     while untried < wanted && candidates.len() < DRAWS {
-        let generated = Draft::new(repertoire, earlier, rng).of_form(form, situation);
+        let draft = Draft::new(repertoire, earlier, rng);
+        let generated = match &cell {
+            Some(cell) => draft.of_cell(cell),
+            None => draft.of_form(form, situation),
+        };
         if repertoire.allows(&generated.sequence) {
             untried += usize::from(!is_tried(&generated));
             candidates.push(generated);

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use records::faults::sequence::Event;
 
 use super::*;
+use crate::faults::{FaultSpec, Parse as _, form_cards, grid_cards};
 
 const ACTIONS: &str = r#"
     snapshot.request = "POST /snapshot"
@@ -50,7 +51,7 @@ fn every_sequence_has_a_text_form_that_its_cluster_admits() {
         for Generated { sequence, .. } in many(&view, 2000) {
             assert_eq!(sequence.to_string().parse().as_ref(), Ok(&sequence));
             assert_eq!(super::super::check(&sequence, &view), Ok(()), "{sequence}");
-            assert!(sequence.steps.len() <= 30, "{sequence}");
+            assert!(sequence.steps.len() <= 40, "{sequence}");
         }
     }
 }
@@ -79,7 +80,7 @@ fn sequences_use_all_that_the_database_offers_and_nothing_else() {
 
 #[test]
 fn early_sequences_read_at_a_leader_that_is_replaced_before_its_timeouts_expire() {
-    let all = many(&view(3, ACTIONS), 300);
+    let all = many(&view(3, ACTIONS), 400);
     let texts = Vec::from_iter(all.iter().map(|generated| generated.sequence.to_string()));
 
     let resumes_while_cut_off = " A; pause A; wait for service; resume A";
@@ -124,7 +125,9 @@ fn no_sequence_takes_down_more_nodes_than_the_user_allows() {
 
 #[test]
 fn short_and_untried_sequences_come_first() {
-    let all = many(&view(3, ACTIONS), 1000);
+    let mut all = many(&view(3, ACTIONS), 1400);
+    all.retain(|generated| generated.form != Form::Grid);
+    all.truncate(1000);
     let steps = |some: &[Generated]| -> usize {
         let lengths = some.iter().map(|generated| generated.sequence.steps.len());
         lengths.sum()
@@ -218,4 +221,178 @@ fn with_rare_crashes_most_sequences_start_no_node() {
     let rare = crashing(Crashes::Rare);
     assert!(rare > 0 && 2 * rare < crashing(Crashes::Yes));
     assert_eq!(crashing(Crashes::No), 0);
+}
+
+/// Plans a card as the nemesis does, and returns the text of its steps.
+fn steps_of(card: &FaultSpec, view: &View, rng: &mut StdRng) -> String {
+    let (plan, _) = card.check().unwrap().plan(view, rng);
+    plan.parameters["steps"].as_str().unwrap().into()
+}
+
+#[test]
+fn the_grid_has_a_card_for_each_situation_victim_and_means() {
+    let view = view(3, ACTIONS);
+    let cards = grid_cards(&view, &["agent".into()]);
+    let count = |settings: &[(&str, &str)]| {
+        let has_all = |card: &&FaultSpec| {
+            settings
+                .iter()
+                .all(|(name, word)| card.text(name) == Some(word))
+        };
+        cards.iter().filter(has_all).count()
+    };
+
+    for situation in [
+        "quiet",
+        "write",
+        "election",
+        "catch-up",
+        "snapshot",
+        "transfer-leader",
+        "members",
+    ] {
+        let situation = ("situation", situation);
+
+        // Five means, and the pause and the crash of one program.
+        assert_eq!(count(&[situation, ("victim", "leader")]), 7);
+        assert_eq!(count(&[situation, ("victim", "follower")]), 7);
+        assert_eq!(count(&[situation, ("victim", "all")]), 4);
+    }
+    assert_eq!(count(&[("victim", "concerned")]), 7 + 6 + 6);
+    assert_eq!(count(&[("means", "cut"), ("program", "agent")]), 0);
+    assert_eq!(cards.len(), 7 * 18 + 19);
+}
+
+#[test]
+fn the_built_in_store_has_cards_for_its_leader_and_its_members() {
+    let whole = View {
+        is_administered: true,
+        ..records::plan::layout::Layout::single(3).into()
+    };
+
+    let cards = grid_cards(&whole, &[]);
+    for situation in ["transfer-leader", "members"] {
+        assert!(
+            cards
+                .iter()
+                .any(|card| card.text("situation") == Some(situation))
+        );
+    }
+    assert_eq!(form_cards(&whole).len(), 20);
+    assert!(
+        cards
+            .iter()
+            .chain(&form_cards(&whole))
+            .all(|card| card.can_aim(&whole))
+    );
+}
+
+#[test]
+fn every_card_plays_its_own_means_within_the_limits_also_with_rare_crashes() {
+    let mut rng = StdRng::seed_from_u64(1);
+
+    for (nodes, most_down) in [
+        (3, MaxDown::All),
+        (3, MaxDown::Nodes(1)),
+        (5, MaxDown::Nodes(1)),
+    ] {
+        let view = View {
+            most_down,
+            ..view(nodes, ACTIONS)
+        };
+        for card in grid_cards(&view, &[]) {
+            let card = FaultSpec::parse(&format!("{card}:crashes=rare")).unwrap();
+            let verbs = match card.text("means").unwrap() {
+                "cut" => vec!["cut", "reset"],
+                means => vec![means],
+            };
+
+            for _ in 0..10 {
+                let steps = steps_of(&card, &view, &mut rng);
+                assert!(
+                    verbs.iter().any(|verb| steps.contains(verb)),
+                    "{card}: {steps}"
+                );
+                assert_eq!(super::super::check(&steps.parse().unwrap(), &view), Ok(()));
+
+                let after_load = steps.split_once("load on").unwrap_or_default().1;
+                assert!(!after_load.contains("message"), "{steps}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_cell_that_the_limits_forbid_is_refused() {
+    let view = View {
+        most_down: MaxDown::Nodes(1),
+        ..view(3, "")
+    };
+    let can_aim = |settings: &str| {
+        FaultSpec::parse(&format!("sequence:{settings}"))
+            .unwrap()
+            .can_aim(&view)
+    };
+
+    assert!(can_aim("victim=leader:means=crash:crashes=rare"));
+    for settings in [
+        "means=crash:crashes=no",
+        "victim=all",
+        "means=transfer-leader",
+        "situation=snapshot",
+        "situation=write:victim=concerned",
+        "form=absence:victim=leader",
+    ] {
+        assert!(!can_aim(settings), "{settings}");
+    }
+}
+
+#[test]
+fn each_ingredient_of_the_grid_comes_in_half_of_the_sequences() {
+    let view = view(3, ACTIONS);
+    let card = FaultSpec::parse(
+        "sequence:situation=transfer-leader:victim=follower:means=crash:failover=10ms",
+    )
+    .unwrap();
+    let mut rng = StdRng::seed_from_u64(1);
+    let all = Vec::from_iter((0..1000).map(|_| steps_of(&card, &view, &mut rng)));
+
+    let ingredients: [fn(&str) -> bool; 8] = [
+        |steps| steps.contains("load on"),
+        |steps| steps.contains("wait for message"),
+        |steps| steps.contains("write"),
+        |steps| steps.contains("run snapshot"),
+        |steps| steps.contains("restart"),
+        |steps| steps.contains("10ms"),
+        |steps| steps.contains("wait for catch-up"),
+        |steps| {
+            ["cut ", "hold ", "reset ", "pause ", "crash "]
+                .map(|verb| steps.matches(verb).count())
+                .iter()
+                .sum::<usize>()
+                == 2
+        },
+    ];
+    for (position, has_ingredient) in ingredients.into_iter().enumerate() {
+        let count = all.iter().filter(|steps| has_ingredient(steps)).count();
+        assert!(
+            (430..570).contains(&count),
+            "ingredient {position}: {count}"
+        );
+    }
+}
+
+#[test]
+fn the_grid_and_the_random_walk_stage_holds_but_only_the_grid_has_load() {
+    let all = many(&view(3, ACTIONS), 3000);
+    let forms_with = |words: &str| {
+        let having = all
+            .iter()
+            .filter(|generated| generated.sequence.to_string().contains(words));
+        Vec::from_iter(BTreeSet::from_iter(having.map(|generated| generated.form)))
+    };
+
+    assert_eq!(forms_with("also hold from"), [Form::Random, Form::Grid]);
+    assert_eq!(forms_with("heal from"), [Form::Random, Form::Grid]);
+    assert_eq!(forms_with("load on"), [Form::Grid]);
 }
