@@ -31,6 +31,8 @@ pub use faults::scheduled_fault;
 /// Experiments on sequences have numbers above this one. Earlier releases made those experiments in another order, so the
 /// numbers in their journals must name none of today's.
 pub const NUMBERS_OF_SEQUENCES: u32 = 1_000_000;
+/// The same for the experiments on a failure that came late in a long run.
+pub const NUMBERS_OF_LATE_FAILURES: u32 = 2_000_000;
 
 /// Converts the content of one kind of file. The path is the directory of the file, whose other files may complete it.
 type Step = fn(&mut Value, &Path) -> Result<()>;

@@ -15,7 +15,8 @@
 //!    of all nodes, once and in a loop, and for a crash also right before a sync of that file. For a hang-up or a late
 //!    request, it first tries a lost reply, which needs no luck. If one of these fails reliably with the same symptom,
 //!    step 2 is skipped.
-//! 2. **Otherwise shrink.** Ordeal replays the failed run, and takes away faults, time and nodes. The rarer the failure
+//! 2. **Otherwise shrink.** Of a long run, Ordeal first replays only the last faults before the failure, on a fresh
+//!    cluster. If those pass, it replays the whole run. It then takes away faults, time and nodes. The rarer the failure
 //!    is, the longer this takes. Of three or four faults, it first tries each pair. Of sequences, it drops whole
 //!    sequences first, and then single steps. These reductions run side by side, and the first that fails twice wins.
 //!    Their plans spell out the repairs at a sequence's end, and the result keeps those that came before the failure.
@@ -62,7 +63,7 @@ use crate::findings::inquiry::Inquiry;
 use crate::findings::originals;
 use crate::findings::rate::Rate;
 use crate::findings::reduction::{self, Reduction};
-use records::migrate::NUMBERS_OF_SEQUENCES;
+use records::migrate::{NUMBERS_OF_LATE_FAILURES, NUMBERS_OF_SEQUENCES};
 use records::plan::{Plan, Stimulus};
 use records::series::record::{Freedom, Reproducer};
 use stdx::clock::whole_seconds;
@@ -181,6 +182,10 @@ impl Examination {
 
         self.origin
             .get_or_insert_with(|| digest(reproducer, failure));
+
+        if plans[0].stimulus.time >= originals::LONG && reproducer.faults_began_ns.is_some() {
+            self.experiments = self.experiments.max(NUMBERS_OF_LATE_FAILURES);
+        }
 
         let guesses = guesses::all(&plans[0].stimulus, reproducer, failure);
         for guess in guesses.into_iter().filter(|_| guessed < guesses::MOST) {
@@ -833,7 +838,7 @@ impl Examination {
                 case.rate.failed == 0,
                 !case.plan.stimulus.schedule.is_empty(),
                 !reduction::is_by_roles(&case.plan.stimulus),
-                case.plan.stimulus.time >= originals::LONG,
+                Some(case.plan.stimulus.time).filter(|time| *time >= originals::LONG),
                 Reverse(crashes),
             )
         });

@@ -10,6 +10,7 @@ use sandbox_types::http::Means;
 
 use crate::checks::catalogue;
 use crate::failures::{Class, Failure};
+use crate::findings::originals;
 use crate::findings::reduction::{self, MARGIN};
 use records::faults::Capability;
 use records::faults::{CRASH_POINT, POWER_LOSS, SERVICE, TARGETS};
@@ -232,9 +233,7 @@ fn lost_reply(suspect: &ScheduledFault) -> Option<ScheduledFault> {
 
 /// Returns a short run with only this fault.
 fn alone(whole: &Stimulus, fault: &ScheduledFault) -> Stimulus {
-    // A scenario may take minutes by its plan. But the failure came sooner.
-    let lasts = fault.lasts.min(whole.time);
-    let time = whole_seconds(MARGIN + lasts + MARGIN);
+    let time = whole_seconds(MARGIN + originals::time_for(fault, whole) + MARGIN);
     if whole.schedule == std::slice::from_ref(fault) && whole.time <= time {
         return whole.clone();
     }

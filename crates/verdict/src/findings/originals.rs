@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::failures::Failure;
-use crate::findings::reduction::{self, Reduction};
-use records::plan::{Plan, ScheduledFault};
+use crate::findings::reduction::{self, MARGIN};
+use records::plan::{Plan, ScheduledFault, Stimulus};
 use records::series::record::Reproducer;
 
 /// Time for which a plan goes on after the moment of its failure.
@@ -48,7 +48,8 @@ pub(super) fn first_plans(reproducer: &Reproducer, failure: &Failure) -> Vec<Pla
     )
 }
 
-/// Returns a short plan with only the likeliest fault of the account, and the last ones before it. `None` if that saves little.
+/// Returns a short plan with only the likeliest fault of the account, or else the last fault before the failure, and the
+/// faults just before it. `None` if that saves little.
 ///
 /// A lost write may show only in the final reads, long after the fault that took it.
 pub(super) fn last_faults(reproducer: &Reproducer, failure: &Failure) -> Option<Plan> {
@@ -56,30 +57,46 @@ pub(super) fn last_faults(reproducer: &Reproducer, failure: &Failure) -> Option<
         .into_iter()
         .next()?
         .stimulus;
+    let began_ns = reproducer.faults_began_ns.filter(|_| whole.time >= LONG)?;
+    let blamed_ns = blamed_ns(failure).unwrap_or(u64::MAX);
+    let blamed = Duration::from_nanos(blamed_ns.saturating_sub(began_ns));
+
+    let mut faults = whole.schedule.clone();
+    faults.retain(|fault| fault.at <= blamed);
+
+    let short = (faults.len().saturating_sub(SUSPECTED_FAULTS)..faults.len())
+        .filter_map(|first| on_fresh_cluster(&whole, &faults[first..]))
+        .find(|short| short.time <= whole.time / 2)?;
+    Some(reproducer.plan.with(short))
+}
+
+/// Returns the start of the likeliest fault. `None` if the account suggests no fault.
+fn blamed_ns(failure: &Failure) -> Option<u64> {
     let account = failure.account.as_ref()?;
 
     // The likeliest fault may be the first after a write was last seen. A later power loss may have taken it.
-    let suspects = account.losses.iter();
-    let loss_ns = suspects
-        .filter(|loss| loss.is_suspect)
-        .map(|loss| loss.at_ns)
-        .min();
-    let blamed_ns = account
-        .faults_to_try()
-        .first()?
-        .from_ns
-        .max(loss_ns.unwrap_or(0));
-    let blamed = Duration::from_nanos(blamed_ns.saturating_sub(reproducer.faults_began_ns?));
+    let losses = account.losses.iter().filter(|loss| loss.is_suspect);
+    let loss_ns = losses.map(|loss| loss.at_ns).min().unwrap_or(0);
+    Some(account.faults_to_try().first()?.from_ns.max(loss_ns))
+}
 
-    let faults = Vec::from_iter(
-        whole
-            .schedule
-            .iter()
-            .filter(|fault| fault.at <= blamed)
-            .cloned(),
-    );
-    let last = Reduction::LastFaults(faults.len().min(SUSPECTED_FAULTS));
-    let short = last.apply(&reduction::with_faults(&whole, faults), &reproducer.freedom)?;
+/// Returns a run that begins just before these faults, and ends soon after them.
+fn on_fresh_cluster(whole: &Stimulus, faults: &[ScheduledFault]) -> Option<Stimulus> {
+    let ends = faults.iter().map(|fault| fault.at + time_for(fault, whole));
+    let chosen = reduction::with_faults(whole, faults.to_vec());
+    reduction::without_idle_time(&reduction::until(&chosen, ends.max()? + MARGIN))
+}
 
-    (whole.time >= LONG && short.time <= whole.time / 2).then(|| reproducer.plan.with(short))
+/// Returns the time that a replay needs for one fault of a run.
+pub(super) fn time_for(fault: &ScheduledFault, whole: &Stimulus) -> Duration {
+    let planned = fault.lasts.min(whole.time);
+    if whole.time < LONG || !fault.spec.facts().is_scenario || whole.plays_sequences() {
+        return planned;
+    }
+
+    // A scenario may take minutes by its plan, but it was over when the next scenario began. A replay may be slower.
+    let mut all = whole.schedule.iter();
+    let next = all.find(|next| next.at > fault.at && next.spec.fault == fault.spec.fault);
+    let end = next.map_or(whole.time, |next| next.at);
+    planned.min(2 * end.saturating_sub(fault.at))
 }

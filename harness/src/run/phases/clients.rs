@@ -204,6 +204,17 @@ impl Clients {
 
     /// Lets the load go on until a time. Returns when no operation is open.
     pub(in crate::run) async fn run_load(&self, until: Instant, pace: Pace) {
+        self.run_load_unless(until, pace, self.stopped.clone())
+            .await;
+    }
+
+    /// Does the same, but ends as soon as `stopped` is true. A later phase can go on with the load.
+    pub(in crate::run) async fn run_load_unless(
+        &self,
+        until: Instant,
+        pace: Pace,
+        stopped: watch::Receiver<bool>,
+    ) {
         let Some(load) = self.load.get() else {
             return;
         };
@@ -214,7 +225,10 @@ impl Clients {
 
         let (finished, is_finished) = oneshot::channel();
         let _ = self.phases.send(Phase {
-            generator: Box::new(Shared(load.clone())),
+            generator: Box::new(Stoppable {
+                inner: Box::new(Shared(load.clone())),
+                stopped,
+            }),
             until: Some(until),
             rate,
             is_open: matches!(pace, Pace::OpenLoop { .. }),

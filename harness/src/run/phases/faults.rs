@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use sandbox::links::LinkBackend;
+use tokio::sync::watch;
 use workloads::{Generator, Workload, lasting};
 
 use super::clients::{Clients, Pace};
@@ -157,8 +158,11 @@ impl Faults<'_> {
         let testbed = self.phases.testbed;
         let Testbed { plan, cluster, .. } = testbed;
 
-        let stopped = testbed.stop.sender.subscribe();
-        let inject = nemesis.clone().run(plan, until, stopped);
+        // Unlike the signal that stops the run, this signal leaves the recovery and the final reads as they are.
+        let end = watch::Sender::new(*testbed.stop.sender.borrow());
+        tokio::spawn(pass_on(testbed.stop.sender.subscribe(), end.clone()));
+
+        let inject = nemesis.clone().run(plan, until, end.subscribe());
         let load_and_faults = async {
             match testbed.workload() {
                 Some(workload) if plan.stimulus.plays_sequences() => {
@@ -169,7 +173,7 @@ impl Faults<'_> {
                         .run_load_during(plan.stimulus.rate, inject)
                         .await;
                 }
-                _ => drop(tokio::join!(self.run_load(nemesis, until), inject)),
+                _ => drop(tokio::join!(self.run_load(nemesis, until, &end), inject)),
             }
             self.run_quiet_tail(nemesis).await;
         };
@@ -180,11 +184,20 @@ impl Faults<'_> {
             pending().await
         };
         let deadline = self.phases.known_deadline.as_ref();
+        let end_if_spoiled = async {
+            known_deadline::spoiled_cluster(deadline, cluster).await;
+            testbed
+                .progress
+                .line("the cluster has a known failure, so the faults end here");
+            end.send_replace(true);
+            pending().await
+        };
 
         // The watch outlasts the faults, because clients may go on without any.
         tokio::select! {
             () = load_and_faults => {}
             () = use_old_keys => {}
+            () = end_if_spoiled => {}
             () = nemesis.watch_liveness(plan) => {}
             () = known_deadline::release_scenarios(deadline, cluster) => {}
         }
@@ -211,7 +224,7 @@ impl Faults<'_> {
         }
     }
 
-    async fn run_load(&self, nemesis: &Arc<Nemesis>, until: Instant) {
+    async fn run_load(&self, nemesis: &Arc<Nemesis>, until: Instant, end: &watch::Sender<bool>) {
         let testbed = self.phases.testbed;
         let Testbed { plan, cluster, .. } = testbed;
         let upgraded_by = until + cluster.profile().recovers_within;
@@ -234,7 +247,9 @@ impl Faults<'_> {
         } else {
             Pace::ClosedLoop { rate }
         };
-        self.clients.run_load(until + TAIL, pace).await;
+        self.clients
+            .run_load_unless(until + TAIL, pace, end.subscribe())
+            .await;
 
         // Some more seconds cost less than an episode without a verdict. A fifth of the work must be done by now.
         let latest = until + (2 * plan.stimulus.time).min(LONGEST_TAIL);
@@ -245,11 +260,19 @@ impl Faults<'_> {
                 && nearly_enough.contains(&cluster.serving().succeeded())
         };
         while self.clients.has_load()
+            && !*end.borrow()
             && (cluster.serving().is_awaited() || awaits_upgrade() || needs_a_little_more())
         {
             let end = Instant::now() + TAIL;
             self.clients.run_load(end, Pace::ClosedLoop { rate }).await;
         }
+    }
+}
+
+/// Ends load and faults when the whole run must stop.
+async fn pass_on(mut stopped: watch::Receiver<bool>, end: watch::Sender<bool>) {
+    if stopped.wait_for(|is_stopped| *is_stopped).await.is_ok() {
+        end.send_replace(true);
     }
 }
 

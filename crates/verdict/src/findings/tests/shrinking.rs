@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::*;
 use crate::findings::reduction::sequences;
-use records::faults::SEQUENCE;
 use records::faults::sequence::{STEPS, Sequence};
+use records::faults::{LINK_SCENARIO, SEQUENCE};
 use records::plan::{FaultSpec, ScheduledFault, Stimulus};
-use records::result::account::PlayedSequence;
+use records::result::account::{Account, PlayedSequence};
 
 /// Examines a failed run with these faults. Returns all plans that were tried, and the smallest one.
 fn shrink(faults: Vec<FaultSpec>, fails: impl Fn(&Stimulus) -> bool) -> (Vec<Stimulus>, Stimulus) {
@@ -66,6 +66,62 @@ fn each_pair_of_four_faults_is_found_before_the_whole_plan_fails_again() {
             assert!(fails(&smallest) && smallest.schedule.len() == 2);
         }
     }
+}
+
+/// Returns the plans that are tried for a failure at 49 s of a run with a scenario every three seconds. No replay fails.
+fn replays_of_late_failure(account: Option<Account>) -> Vec<Stimulus> {
+    let scenarios = (0..20).map(|number| ScheduledFault {
+        at: Duration::from_secs(3 * number),
+        lasts: Duration::from_secs(600),
+        spec: FaultSpec::plain(LINK_SCENARIO.name),
+        drawn: None,
+    });
+    let mut record = scripted::loss(&Stimulus {
+        nodes: 3,
+        time: Duration::from_secs(60),
+        ..with_faults(&crate::fixture::valid().plan.stimulus, scenarios.collect())
+    });
+    record.reproducer.as_mut().unwrap().faults_began_ns = Some(0);
+    record.failures[0].certain_ns = Some(49_000_000_000);
+    record.failures[0].account = account.map(Box::new);
+
+    let mut night = Night::default().with([record]);
+    let first = &night.findings[0].examination.experiments()[0];
+    assert!(first.number > records::migrate::NUMBERS_OF_LATE_FAILURES);
+
+    let mut tried = Vec::new();
+    follow_up(&mut night, &Known::default(), |stimulus| {
+        tried.push(stimulus.clone());
+        valid()
+    });
+    tried.dedup();
+    tried
+}
+
+fn faults_and_seconds(stimulus: &Stimulus) -> (usize, u64) {
+    (stimulus.schedule.len(), stimulus.time.as_secs())
+}
+
+#[test]
+fn a_late_failure_first_gets_its_last_faults_on_a_fresh_cluster_and_then_the_whole_run() {
+    let tried = replays_of_late_failure(None);
+
+    assert_eq!(faults_and_seconds(&tried[0]), (3, 9));
+    assert_eq!(tried[0].schedule[0].at, Duration::from_secs(1));
+    assert_eq!(faults_and_seconds(&tried[1]), (17, 50));
+}
+
+#[test]
+fn a_suspected_scenario_of_a_long_run_is_first_tried_in_a_short_run() {
+    let mut account = crate::fixture::register::account_of(&crate::fixture::invalid());
+    account.detection.blame = Default::default();
+    account.losses.clear();
+    account.faults.truncate(1);
+    account.faults[0].name = LINK_SCENARIO.name.into();
+    account.faults[0].from_ns = 30_000_000_000;
+
+    let tried = replays_of_late_failure(Some(account));
+    assert_eq!(faults_and_seconds(&tried[0]), (1, 8));
 }
 
 #[test]
