@@ -306,15 +306,13 @@ fn live_a_swarm_prints_a_short_line_for_each_episode_and_the_rest_if_verbose() {
 
     let names = result
         .lines()
-        .find_map(|line| line.strip_prefix("never had an effect, because never injected: "));
+        .find_map(|line| line.strip_prefix("not reached: "));
     let page = fs::read_to_string(out.path().join("index.html")).expect("a page");
     for name in names
         .expect("a list")
         .split([',', ' '])
         .filter(|name| !name.is_empty())
     {
-        // The page groups scenarios under their fault.
-        let name = name.split_once(':').map_or(name, |(_, scenario)| scenario);
         assert!(
             page.contains(&format!("<code>{name}</code>")),
             "{name}: {result}"

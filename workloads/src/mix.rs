@@ -322,6 +322,16 @@ fn key(history: &History, operation: &Operation) -> Option<SmolStr> {
     first[1].as_str().map(SmolStr::from)
 }
 
+/// Returns the name of the part to which an operation of a mix belongs. `None` if it belongs to no part.
+pub fn part_name(history: &History, operation: &Operation) -> Option<&'static str> {
+    let key = key(history, operation)?;
+    let mut names = all().map(|part| part.name());
+    names.find(|name| {
+        key.strip_prefix(name)
+            .is_some_and(|rest| rest.starts_with('-'))
+    })
+}
+
 /// Returns the history of each part that has operations. All events keep their positions.
 fn split(history: &History) -> Vec<(&'static dyn Workload, Result<History, String>)> {
     let parts: Vec<&dyn Workload> = all().collect();

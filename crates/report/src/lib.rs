@@ -57,7 +57,7 @@ pub use account::words::headline;
 pub use artifacts::{artifacts, with_local_commands};
 pub use bug_report::bug_report;
 pub use campaign::{
-    CampaignPage, IdleFaults, TOO_EARLY, campaign, tally, unpromised, why_too_early, work,
+    CampaignPage, Cards, Search, TOO_EARLY, campaign, tally, unpromised, why_too_early, work,
 };
 pub use campaign::{coverage_json, coverage_lines};
 pub use ci_job::{CiFinding, CiJob, CiRun};

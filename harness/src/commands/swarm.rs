@@ -1,5 +1,6 @@
 //! `--nemesis swarm`: divides a run into short episodes with fresh data, and draws each of them anew.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -21,13 +22,13 @@ use console::stdout::{self, print_line};
 use nemesis::swarm::{self, Swarm};
 use records::plan::{FaultSpec, Plan};
 use records::series::record::Record;
-use report::{CiRun, IdleFaults, counted};
+use report::{CiRun, Search, counted};
 use verdict::failures::Known;
 use verdict::findings::{Avoidance, Night, Summary, Tolerance};
 use verdict::repeats;
 
-/// Most faults without an effect that the summary names, if a page has them all.
-const MOST_NAMED: usize = 3;
+/// Most faults that the description of an episode names with their settings.
+const MOST_SPELLED_OUT: usize = 6;
 
 /// Does all episodes. Returns the worst verdict. The first violation ends the swarm if the user asked for that.
 ///
@@ -169,7 +170,7 @@ fn conclude(
 
     let mut morning = Morning::new(&options.out, swarm::NAME, &[]);
     morning.expect(options);
-    morning.idle = idle_faults(&summary, &options.swarm);
+    morning.expect_cards(options);
     if morning.has_other_page() {
         episodes.observer.note(
             "the swarm writes no page, because --out has another index.html or findings.json",
@@ -207,20 +208,19 @@ fn conclude(
         .filter_map(|record| record.figures.as_ref());
     let successful: u64 = figures.clone().map(|run| run.ok + run.mismatches).sum();
     let leader_changes: u64 = figures.map(|figures| figures.leader_changes).sum();
+    let searches = Search::all(&summary, &morning.cards);
     if options.shown.style == Style::JsonLines {
-        let (idle, untried) = options
-            .swarm
-            .as_ref()
-            .map(Swarm::without_effect)
-            .unwrap_or_default();
+        let search = searches.first();
         stdout::json(&json!({
             "type": "swarm",
             "text": state,
             "exit_code": verdict,
             "leader_changes": leader_changes,
             "successful_operations": successful,
-            "without_effect": idle,
-            "never_injected": untried,
+            "decks": search.map(|search| &search.decks),
+            "situations": search.map(|search| &search.situations),
+            "without_effect": search.map_or_default(Search::without_effect),
+            "never_injected": search.map_or_default(Search::not_reached),
             "not_tested": summary.not_tested(),
             "interrupted": broken == Some(Break::Interrupted),
             "report": first.and_then(|run| run.report),
@@ -235,12 +235,12 @@ fn conclude(
         note += &format!(", and had {}", counted(leader_changes, "leader change"));
     }
     episodes.observer.progress.detail(&note);
-    match IdleFaults::missing_basics(&morning.idle).filter(|_| verdict == RunVerdict::Valid) {
+    match Search::missing_basics(&searches).filter(|_| verdict == RunVerdict::Valid) {
         Some(missing) => stdout::paragraph(&format!("{state}; but {missing}")),
         None => stdout::paragraph(&state),
     }
     print_gaps(&summary);
-    print_idle(&morning.idle, has_page);
+    print_search(&searches, has_page);
 
     if let Some((record, run)) = deciding.zip(first) {
         let mut line = format!(
@@ -303,74 +303,33 @@ pub fn print_gaps(summary: &Summary<'_>) {
     }
 }
 
-/// Prints the faults that never had an effect.
-pub(crate) fn print_idle(idle: &[IdleFaults], has_page: bool) {
-    for IdleFaults {
-        were_injected,
-        names,
-    } in idle
-    {
-        let why = if *were_injected {
-            "although injected"
-        } else {
-            "because never injected"
-        };
-        let list = if has_page && !debug_log::is_on() && names.len() > MOST_NAMED + 1 {
-            format!(
-                "{}, and {} more on the page",
-                names[..MOST_NAMED].join(", "),
-                names.len() - MOST_NAMED
-            )
-        } else {
-            names.join(", ")
-        };
-        stdout::paragraph(&format!("never had an effect, {why}: {list}"));
+/// Prints what the swarms have reached, and what they have not.
+pub(crate) fn print_search(searches: &[Search<'_>], has_page: bool) {
+    for line in Search::lines(searches, has_page && !debug_log::is_on()) {
+        stdout::paragraph(&line);
     }
 }
 
-/// Returns the faults of these swarms that had an effect in no run.
-pub(crate) fn idle_faults<'a>(
-    summary: &Summary<'_>,
-    swarms: impl IntoIterator<Item = &'a Swarm>,
-) -> Vec<IdleFaults> {
-    // A resumed swarm has not seen the earlier runs, and a failure may name a part of another fault.
-    let records = || summary.night.records.iter();
-    let kinds = records()
-        .filter_map(|record| record.figures.as_ref())
-        .flat_map(|figures| &figures.faults);
-    let parts = records()
-        .flat_map(|record| &record.failures)
-        .flat_map(|failure| &failure.circumstances.faults);
-    let effective = Vec::from_iter(
-        kinds
-            .filter(|kind| kind.with_effect > 0)
-            .map(|kind| &kind.fault)
-            .chain(parts),
-    );
-
-    let mut all = Vec::new();
-    for (idle, untried) in swarms.into_iter().map(Swarm::without_effect) {
-        for (mut names, were_injected) in [(idle, true), (untried, false)] {
-            names.retain(|name| !effective.contains(&name));
-            if !names.is_empty() {
-                all.push(IdleFaults {
-                    were_injected,
-                    names,
-                });
-            }
-        }
+/// Names a few faults with their settings. Of many faults it counts each kind: `40 × sequence`.
+fn faults_in_words(specs: &[FaultSpec]) -> Vec<String> {
+    if specs.len() <= MOST_SPELLED_OUT {
+        return specs.iter().map(FaultSpec::to_string).collect();
     }
-    all
+
+    let mut kinds: BTreeMap<&str, usize> = BTreeMap::new();
+    for spec in specs {
+        *kinds.entry(&spec.fault).or_default() += 1;
+    }
+    let words = kinds.into_iter().map(|(fault, count)| match count {
+        1 => fault.into(),
+        _ => format!("{count} × {fault}"),
+    });
+    words.collect()
 }
 
 /// Describes what the swarm drew, in two lines: the run, and the flags of the nodes.
 pub fn in_words(plan: &Plan) -> [String; 2] {
-    let faults: Vec<String> = plan
-        .stimulus
-        .specs
-        .iter()
-        .map(FaultSpec::to_string)
-        .collect();
+    let faults = faults_in_words(&plan.stimulus.specs);
     let load = &plan.stimulus.load;
     let mut words = format!(
         "{}, {} on {} by {}, {} operations a second",

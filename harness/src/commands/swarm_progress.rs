@@ -61,7 +61,7 @@ impl SwarmProgress {
 
         let (word, colour) = result(record, known);
         let about = if colour == Colour::Good {
-            drawn(plan)
+            drawn(plan, record)
         } else {
             trouble(plan, record, known)
         };
@@ -111,19 +111,19 @@ fn trouble(plan: &Plan, record: &Record, known: &Known) -> String {
     let failures = record.failures.iter();
     let first = failures.min_by_key(|failure| known.entry(failure).is_some());
     let Some(failure) = first.filter(|_| record.has_failed()) else {
-        return format!("{} ({})", record.sentence, faults(plan));
+        return format!("{} ({})", record.sentence, faults(plan, record));
     };
 
     // The episode's faults alone would look like the cause of what a copy has shown.
     let place = match failure.circumstances.crash_state {
         Some(_) => "crash state".into(),
-        None => faults(plan),
+        None => faults(plan, record),
     };
     format!("{} ({place})", failure.symptom.title())
 }
 
-/// Returns `3 nodes, register, kill + pause`.
-fn drawn(plan: &Plan) -> String {
+/// Returns `3 nodes, register, LANE/DECK`.
+fn drawn(plan: &Plan, record: &Record) -> String {
     let stimulus = &plan.stimulus;
     let mut parts = vec![counted(stimulus.nodes, "node")];
     parts.extend(plan.has_clients().then(|| stimulus.workload.clone()));
@@ -134,11 +134,16 @@ fn drawn(plan: &Plan) -> String {
             .and_then(|commands| commands.template.clone()),
     );
 
-    parts.push(faults(plan));
+    parts.push(faults(plan, record));
     parts.join(", ")
 }
 
-fn faults(plan: &Plan) -> String {
+/// Names the lane and the deck of an episode, which may have dozens of faults. The survey has no deck.
+fn faults(plan: &Plan, record: &Record) -> String {
+    if let Some(dealt) = &record.dealt {
+        return format!("{}/{}", dealt.name.lane, dealt.name.deck);
+    }
+
     let stimulus = &plan.stimulus;
     match &stimulus.schedule_name {
         Some(name) => format!("the schedule {name}"),

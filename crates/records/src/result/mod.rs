@@ -9,5 +9,6 @@ pub mod liveness;
 pub mod node_names;
 pub mod not_tested;
 pub mod obligations;
+pub mod situations;
 pub mod summary;
 pub mod verdict;

@@ -11,6 +11,7 @@ use crate::result::checks::CheckVerdict;
 use crate::result::excuse::Excused;
 use crate::result::failure::{Detection, Failure};
 use crate::result::obligations::{Answer, NotTested, Obligation, Shortfall, Subject, Unmet};
+use crate::result::situations::Situations;
 use console::exit::RunVerdict;
 
 /// Content of `verdict.json`.
@@ -176,6 +177,9 @@ pub struct Figures {
     /// Counts of the crash states, if a copy has started on one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub crash_states: Option<crate::run::crash_states::Counts>,
+    /// The situations that the run has reached.
+    #[serde(default)]
+    pub situations: Situations,
     /// Figures for each kind of fault.
     pub faults: Vec<FaultFigures>,
 }

@@ -2,7 +2,7 @@
 
 use maud::{Output, ToHtml, html};
 
-use crate::campaign::{CampaignPage, IdleFaults, tally, work};
+use crate::campaign::{CampaignPage, Search, tally, work};
 use crate::story;
 use console::counts::counted;
 use console::excerpt::excerpt;
@@ -75,7 +75,7 @@ impl<'a> Header<'a> {
             );
         }
 
-        if let Some(reason) = why_too_early(summary, page.idle) {
+        if let Some(reason) = why_too_early(summary, &Search::all(summary, page.cards)) {
             return header("unknown", TOO_EARLY, reason);
         }
 
@@ -109,7 +109,7 @@ impl<'a> Header<'a> {
 }
 
 /// Says why a night without a new failure has tested too little to mean much. `None` if it has another result.
-pub fn why_too_early(summary: &Summary<'_>, idle: &[IdleFaults]) -> Option<String> {
+pub fn why_too_early(summary: &Summary<'_>, searches: &[Search<'_>]) -> Option<String> {
     let has_other_result = summary
         .findings
         .iter()
@@ -120,7 +120,7 @@ pub fn why_too_early(summary: &Summary<'_>, idle: &[IdleFaults]) -> Option<Strin
         return None;
     }
 
-    let missing = IdleFaults::missing_basics(idle)?;
+    let missing = Search::missing_basics(searches)?;
     let runs = counted(summary.runs.len(), "run");
     Some(format!("no new failure in {runs}, but {missing}"))
 }

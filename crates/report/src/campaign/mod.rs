@@ -8,6 +8,7 @@ mod gaps;
 mod header;
 mod liveness;
 mod runs;
+mod search;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -24,10 +25,10 @@ use records::series::record::Record;
 use verdict::findings::Summary;
 
 pub use code::{coverage_json, coverage_lines};
-pub use gaps::IdleFaults;
 pub use header::{TOO_EARLY, why_too_early};
 pub use liveness::unpromised;
 pub use runs::tally;
+pub use search::{Cards, Search};
 pub use work::work;
 
 const STYLE: &str = concat!(include_str!("style.css"), include_str!("code/style.css"));
@@ -51,8 +52,8 @@ pub struct CampaignPage<'a> {
     pub faults: &'a [String],
     /// The same for workloads.
     pub workloads: &'a [String],
-    /// Faults of its swarms that never had an effect.
-    pub idle: &'a [IdleFaults],
+    /// The cards that its swarms could have played. `merge` does not know them.
+    pub cards: &'a Cards,
     /// Runs of earlier campaigns, the oldest campaign first.
     pub earlier: &'a [Vec<Record>],
     /// Combinations that cannot run, each with the reason.
@@ -71,6 +72,7 @@ impl CampaignPage<'_> {
 pub fn campaign(page: &CampaignPage<'_>) -> String {
     let mut sections = vec![
         ("findings", "Findings", cards::section(page)),
+        ("search", "The search", search::section(page)),
         ("cores", "Healthy cores", liveness::section(page)),
         ("tested", "What was tested", coverage::section(page)),
         ("untested", "What was not tested", gaps::section(page)),

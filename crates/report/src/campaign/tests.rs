@@ -4,23 +4,25 @@ use super::*;
 use console::exit::RunVerdict;
 use records::result::not_tested::NotTested;
 use records::result::verdict::{FaultFigures, Figures};
+use records::run::run_end::CpuTime;
+use records::series::dealt::{Dealt, DeckName};
 use verdict::failures::{Class, Known};
 use verdict::findings::Night;
-use verdict::findings::scripted::{Database, failed, valid};
+use verdict::findings::scripted::{Database, SYSTEM, failed, valid};
 
 fn draw(night: &Night, earlier: &[Vec<Record>]) -> String {
     draw_for_job(night, earlier, false)
 }
 
 fn draw_for_job(night: &Night, earlier: &[Vec<Record>], is_strict: bool) -> String {
-    draw_with_idle(night, earlier, is_strict, &[])
+    draw_with_cards(night, earlier, is_strict, &Cards::new())
 }
 
-fn draw_with_idle(
+fn draw_with_cards(
     night: &Night,
     earlier: &[Vec<Record>],
     is_strict: bool,
-    idle: &[IdleFaults],
+    cards: &Cards,
 ) -> String {
     campaign(&CampaignPage {
         is_strict,
@@ -31,7 +33,7 @@ fn draw_with_idle(
         out: Path::new("out"),
         faults: &["kill", "pause", "wipe"].map(String::from),
         workloads: &["register", "set"].map(String::from),
-        idle,
+        cards,
         earlier,
         left_out: &[("db bank kill".into(), "no such operation".into())],
     })
@@ -124,33 +126,15 @@ fn one_list_has_everything_that_was_not_tested() {
         not_tested: vec![NotTested::OldData],
         ..under("kill", 1, valid())
     }]);
-    let idle = [
-        IdleFaults {
-            were_injected: true,
-            names: vec!["pause".into()],
-        },
-        IdleFaults {
-            were_injected: false,
-            names: [
-                "pause",
-                "term",
-                "healthy-core:flapping",
-                "healthy-core:restarts",
-            ]
-            .map(String::from)
-            .into(),
-        },
-    ];
+    let cards = cards(&[("light", "a", &["pause", "term"])]);
 
-    let page = draw_with_idle(&night, &[], false, &idle);
+    let page = draw_with_cards(&night, &[], false, &cards);
     let (before, section) = page.split_once("<h2>What was not tested</h2>").unwrap();
     let (section, _) = section.split_once("</section>").unwrap();
     let expected = html! {
         ul {
-            li { b { "Faults that were never injected:" } " " code { "term" } }
-            li { b { "Scenarios of healthy-core that were never injected:" } " " code { "flapping" } " " code { "restarts" } }
-            li { b { "Faults that were injected, but never had an effect:" } " " code { "pause" } }
-            li { b { "Faults that were not injected on their own into db:" } " " code { "wipe" } }
+            li { a href="#search" { "2 situations" } " that the swarm did not reach" }
+            li { b { "Faults that were not injected on their own into db:" } " " code { "pause" } " " code { "wipe" } }
             li { b { "Workloads that did not run on their own against db:" } " " code { "register" } }
             li { (NotTested::OldData) }
             li { b { "Combinations that cannot run:" } ul { li { "db bank kill: no such operation" } } }
@@ -302,19 +286,122 @@ fn draws_pages_of_campaigns() {
 #[test]
 fn a_night_is_too_short_to_tell_only_if_it_has_no_other_result() {
     let known = Known::default();
-    let idle = [IdleFaults {
-        were_injected: false,
-        names: vec!["pause".into(), "wipe".into()],
-    }];
+    let cards = cards(&[("light", "a", &["pause", "wipe"])]);
+    let reason = |records: [Record; 2]| {
+        let night = Night::default().with(records);
+        let summary = Summary::of(&night, &known);
+        why_too_early(&summary, &Search::all(&summary, &cards))
+    };
 
-    let quiet = Night::default().with([valid(), valid()]);
-    let quiet = Summary::of(&quiet, &known);
     assert_eq!(
-        why_too_early(&quiet, &idle).as_deref(),
+        reason([valid(), valid()]).as_deref(),
         Some("no new failure in 2 runs, but no effect yet of pause")
     );
-    assert_eq!(why_too_early(&quiet, &[]), None);
+    assert_eq!(reason([valid(), failed(Class::LostWrite, "")]), None);
 
-    let failing = Night::default().with([failed(Class::LostWrite, "")]);
-    assert_eq!(why_too_early(&Summary::of(&failing, &known), &idle), None);
+    let mut with_step = valid();
+    with_step
+        .figures
+        .as_mut()
+        .unwrap()
+        .situations
+        .faults
+        .insert("pause".into());
+    assert_eq!(reason([valid(), with_step]), None);
+}
+
+fn deck_name(lane: &str, deck: &str) -> DeckName {
+    DeckName {
+        lane: lane.into(),
+        deck: deck.into(),
+    }
+}
+
+fn cards(decks: &[(&str, &str, &[&str])]) -> Cards {
+    let decks = decks.iter().map(|(lane, deck, cards)| {
+        (
+            deck_name(lane, deck),
+            cards.iter().map(ToString::to_string).collect(),
+        )
+    });
+    [(SYSTEM.into(), decks.collect())].into()
+}
+
+fn episode(name: DeckName, cpu_s: f64, cards: &[(&str, u32)], mut record: Record) -> Record {
+    let cards = cards
+        .iter()
+        .map(|(card, effects)| (card.to_string(), *effects))
+        .collect();
+    record.dealt = Some(Dealt { name, cpu_s, cards });
+
+    let figures = record.figures.as_mut().unwrap();
+    figures.cpu = Some(CpuTime {
+        nodes_s: cpu_s - 5.0,
+        ordeal_s: 5.0,
+    });
+
+    let situations = &mut figures.situations;
+    situations.pairs.insert(("kill".into(), "set".into()));
+    situations.catch_ups_with_watch = 2;
+    situations
+        .tasks
+        .insert("vacuum".into(), [(100 * cpu_s as u32, 1)].into());
+    record
+}
+
+#[test]
+fn the_search_sums_up_each_deck_and_names_the_cards_that_were_not_reached() {
+    let cards = cards(&[
+        ("heavy", "c", &["wipe"]),
+        ("light", "a", &["kill", "pause", "term"]),
+        (
+            "light",
+            "b",
+            &["flaky", "hold", "latency", "reset", "swizzle"],
+        ),
+    ]);
+    let night = Night::default().with([
+        episode(
+            deck_name("light", "a"),
+            10.0,
+            &[("kill", 1), ("pause", 0), ("term", 0)],
+            valid(),
+        ),
+        episode(
+            deck_name("light", "a"),
+            20.0,
+            &[("kill", 0), ("pause", 2)],
+            valid(),
+        ),
+        episode(
+            deck_name("heavy", "c"),
+            20.0,
+            &[("wipe", 1)],
+            failed(Class::Crash, "torn"),
+        ),
+    ]);
+    let known = Known::default();
+    let summary = Summary::of(&night, &known);
+
+    assert_eq!(
+        Search::lines(&Search::all(&summary, &cards), true),
+        [
+            "lane heavy: 1 cluster, 40.0 % of the CPU time, 1 finding; reached c 1 of 1",
+            "lane light: 2 clusters, 60.0 % of the CPU time; reached a 2 of 3, b 0 of 5",
+            "reached: 1 pair of a fault or scenario and a workload, 6 catch-ups with an open watch",
+            "tasks: vacuum 3 times (2 on 2,000 old keys)",
+            "CPU time: 50 s, of which Ordeal itself used 30.0 %",
+            "played without an effect: term",
+            "not reached: hold, flaky, reset, and 2 more on the page",
+        ]
+    );
+    assert_has(
+        &draw_with_cards(&night, &[], false, &cards),
+        &[
+            ">2 of 3<",
+            "href=\"#crash-",
+            "Not reached (5)",
+            "<code>swizzle</code>",
+        ],
+    );
 }

@@ -1,9 +1,10 @@
 //! Finds who led, who was down or paused, and which links were cut around a failure.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 
 use crate::accounts::Run;
+use crate::metrics::blocks::{self, Block};
 use crate::metrics::leaders::{Leaders, Role};
 use records::node::NodeId;
 use records::result::account::{Account, Cut, NodeState, Scene, State};
@@ -16,13 +17,6 @@ const MOST_STATES: usize = 40;
 const MOST_CUTS: usize = 12;
 /// A fault cuts and heals its links one after the other. A busy machine may take this long for one step.
 const STEP_NS: u64 = 150_000_000;
-
-/// A time in which a node was paused, or its link to a `receiver` was cut.
-pub(super) struct Block<'a> {
-    pub(super) node: &'a str,
-    pub(super) receiver: Option<&'a str>,
-    pub(super) time_ns: Range<u64>,
-}
 
 impl Block<'_> {
     /// Returns the positions of its sender and its receiver. `None` for a pause.
@@ -49,7 +43,8 @@ pub(super) fn position(node: &str) -> Option<usize> {
 
 /// Returns all pauses and cuts of a run.
 pub(super) fn blocks(run: &Run) -> Vec<Block<'_>> {
-    let recorded = recorded_blocks(run);
+    let last_heal_ns = run.main_phase_ended_ns.unwrap_or(u64::MAX);
+    let recorded = blocks::recorded(&run.observations, last_heal_ns);
     if recorded.is_empty() {
         return blocks_outside_cores(run);
     }
@@ -145,38 +140,6 @@ fn states(run: &Run, blocks: &[Block<'_>]) -> Vec<NodeState> {
         );
     }
     states
-}
-
-fn recorded_blocks(run: &Run) -> Vec<Block<'_>> {
-    let mut blocks: Vec<Block<'_>> = Vec::new();
-    let mut open = BTreeMap::new();
-
-    for observation in &run.observations {
-        let Observation::Block {
-            time_ns,
-            fault,
-            node,
-            receiver,
-            is_blocked,
-        } = observation
-        else {
-            continue;
-        };
-
-        if *is_blocked {
-            // The last heal ends all blocks without a record.
-            let last_heal_ns = run.main_phase_ended_ns.unwrap_or(u64::MAX);
-            open.insert((fault, node, receiver), blocks.len());
-            blocks.push(Block {
-                node,
-                receiver: receiver.as_deref(),
-                time_ns: *time_ns..last_heal_ns,
-            });
-        } else if let Some(position) = open.remove(&(fault, node, receiver)) {
-            blocks[position].time_ns.end = *time_ns;
-        }
-    }
-    blocks
 }
 
 /// A stored run may have pauses and cuts only for the times at which a healthy core was left.

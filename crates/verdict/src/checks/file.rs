@@ -8,7 +8,7 @@ use checker::Valid;
 use crate::checks::obligations::{self, Decision};
 use crate::checks::{Checked, Output, catalogue, clients, crash_states, machine};
 use crate::failures::{self, CheckFailure, Failure, Records};
-use crate::metrics::summary;
+use crate::metrics::{situations, summary};
 use console::exit::RunVerdict;
 use records::Format;
 use records::plan::Plan;
@@ -70,6 +70,15 @@ pub(super) fn figures(directory: &Path, run: &StoredRun) -> Figures {
         figures.data_bytes = ending.data_bytes;
         figures.cpu = ending.cpu;
     }
+
+    let old_keys = figures.old_keys.unwrap_or(0);
+    figures.situations = situations::of(
+        &run.plan,
+        &run.history,
+        &run.injections,
+        &run.observations,
+        old_keys,
+    );
     figures
 }
 

@@ -122,9 +122,14 @@ fn recovery_ns(window: &Window<'_>, samples: &Samples<'_>) -> Option<u64> {
 
 /// Returns the union of the windows, as sorted periods that do not overlap.
 pub fn union<'a>(windows: impl IntoIterator<Item = &'a Window<'a>>) -> Vec<(u64, u64)> {
-    let mut stretches: Vec<(u64, u64)> = (windows.into_iter())
-        .map(|window| (window.from_ns, window.to_ns))
-        .collect();
+    let periods = windows
+        .into_iter()
+        .map(|window| (window.from_ns, window.to_ns));
+    merged(periods.collect())
+}
+
+/// Returns the union of these periods, as sorted periods that do not overlap.
+pub(crate) fn merged(mut stretches: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
     stretches.sort_unstable();
     let mut merged: Vec<(u64, u64)> = Vec::with_capacity(stretches.len());
     for (from_ns, to_ns) in stretches {

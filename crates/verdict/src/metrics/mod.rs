@@ -1,5 +1,6 @@
 //! Figures of a run, each computed once: latency, outages, leaders and the times of faults.
 
+pub(crate) mod blocks;
 pub mod by_kind;
 pub mod fault_windows;
 pub mod leaders;
@@ -11,4 +12,5 @@ pub mod pauses;
 pub mod proportion;
 pub mod rivals;
 pub mod rollbacks;
+pub(crate) mod situations;
 pub mod summary;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use crate::commands::args::{CampaignArgs, credentials};
 use crate::commands::ci::{Ci, Ending};
 use crate::commands::morning::Morning;
-use crate::commands::swarm::{idle_faults, print_gaps, print_idle};
+use crate::commands::swarm::{print_gaps, print_search};
 use crate::scheduler::{Limits, Scheduler, usual_jobs};
 use crate::series::{self, Break, Budget, CoverageWatch, Job, Retention};
 use console::exit::{self, Error, RunVerdict};
@@ -221,13 +221,12 @@ fn conclude(
     print_results(&state, &summary);
     print_gaps(&summary);
 
-    let swarms = campaign
-        .combinations
-        .iter()
-        .filter_map(|combination| combination.draws.options.swarm.as_ref());
-    campaign.morning.idle = idle_faults(&summary, swarms);
-    print_idle(&campaign.morning.idle, true);
-    if let Some(reason) = report::why_too_early(&summary, &campaign.morning.idle) {
+    for combination in &campaign.combinations {
+        campaign.morning.expect_cards(&combination.draws.options);
+    }
+    let searches = report::Search::all(&summary, &campaign.morning.cards);
+    print_search(&searches, true);
+    if let Some(reason) = report::why_too_early(&summary, &searches) {
         print_line!(
             "{}: {reason}; give the campaign more --budget",
             report::TOO_EARLY

@@ -16,7 +16,7 @@ use records::plan::culprits;
 use records::series::campaign::{self, Shard};
 use records::series::journal::Recorded;
 use records::series::record::Record;
-use report::{CampaignPage, IdleFaults};
+use report::{CampaignPage, Cards};
 use stdx::files;
 use verdict::failures::KeyPattern;
 use verdict::findings::{Finding, Summary, words};
@@ -37,8 +37,8 @@ pub struct Morning {
     pub left_out: Vec<(String, String)>,
     /// True if one run that proves nothing makes the job unknown.
     pub is_strict: bool,
-    /// Faults of the swarms that never had an effect.
-    pub idle: Vec<IdleFaults>,
+    /// The cards that the swarms could have played.
+    pub cards: Cards,
     earlier: Vec<Vec<Record>>,
     faults: Vec<String>,
     workloads: Vec<String>,
@@ -85,6 +85,14 @@ impl Morning {
         }
     }
 
+    /// Notes the cards of a swarm with these options. They are known only after its survey.
+    pub fn expect_cards(&mut self, options: &RunOptions) {
+        if let Some(swarm) = &options.swarm {
+            let system = options.plan.target.system.clone();
+            self.cards.entry(system).or_default().extend(swarm.cards());
+        }
+    }
+
     /// Writes all files. `state` says how far the runs are. Returns the path of the page.
     ///
     /// # Errors
@@ -124,7 +132,7 @@ impl Morning {
             out: &self.out,
             faults: &self.faults,
             workloads: &self.workloads,
-            idle: &self.idle,
+            cards: &self.cards,
             earlier: &self.earlier,
             left_out: &self.left_out,
             is_strict: self.is_strict,

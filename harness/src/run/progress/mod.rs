@@ -9,7 +9,7 @@
 //! | `moment` | every second | `passed_s`, `left_s`, `counts` (`ok`, `unequal`, `fail`, `info`), `rate`, `p50_ms`, `p99_ms`, `leader`, `has_roles`, `nodes` (`node`, `role`, `term`), `faults`, `injuries`, `injuries_with_effect`, `violations`, `anomalies` |
 //! | `verdict` | after each run | `valid`, `exit_code`, `interrupted`, `verdicts` (`checker`, `valid`, `summary`), `folder`, `report`; fewer fields if clients never started |
 //! | `repeated` | after `--repeat` | `text`, `exit_code`, `interrupted` |
-//! | `swarm` | after a swarm | `text`, `exit_code`, `interrupted`, `report` (of the first run that ended with `exit_code`), `without_effect` and `never_injected` (names of faults and scenarios) |
+//! | `swarm` | after a swarm | `text`, `exit_code`, `interrupted`, `report` (of the first run that ended with `exit_code`), `without_effect` and `never_injected` (faults and scenarios, with their settings), `decks` (`lane`, `deck`, `clusters`, `cpu_s`, `ordeal_s`, `findings`, `reached`, `without_effect`, `not_reached`), `situations` (the sum of that field in the episodes' figures) |
 //! | `modes` | after `ordeal modes` | `exit_code`, `interrupted`, `table`, `page` |
 
 pub mod live_page;

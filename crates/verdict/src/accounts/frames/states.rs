@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::accounts::Run;
-use crate::accounts::scene::{self, Block, position};
+use crate::accounts::scene::{self, position};
+use crate::metrics::blocks::Block;
 use console::excerpt::shortened;
 use records::result::account::{Condition, Frame, NodeFrame, Part};
 use records::result::node_names::NodeNames;
