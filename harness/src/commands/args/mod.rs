@@ -119,7 +119,7 @@ pub enum UserCommand {
     Campaign(CampaignArgs),
     /// Merge the results of a campaign that was split over several machines with --shard.
     Merge(MergeArgs),
-    /// Measure Ordeal itself: how many known bugs the swarm finds, and how quickly (docs/reference/swarm.md).
+    /// Measure Ordeal itself: how many known bugs the swarm finds, and how quickly (scripts/README.md).
     Recall(RecallArgs),
     /// Reduce a failed run to the fewest faults that still cause its failure, and run experiments to find what the
     /// failure depends on.
