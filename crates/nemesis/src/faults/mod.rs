@@ -98,7 +98,6 @@ pub use request_point::REQUEST_POINT;
 pub use rot::left_alone;
 pub use scenario::SCENARIO;
 pub use sequence::{Crashes, SEQUENCE};
-#[allow(unused_imports)]
 pub(crate) use sequence::{form_cards, grid_cards};
 pub use services::SERVICE;
 pub use settings::Settings;

@@ -10,7 +10,6 @@ use crate::faults::{FaultSpec, Parse as _};
 
 /// Returns one spec for each cell of the grid that the database allows. Each pause and each crash also comes once for each
 /// of these programs of a node.
-#[allow(dead_code)]
 pub(crate) fn grid_cards(view: &View, programs: &[String]) -> Vec<FaultSpec> {
     let mut cards = Vec::new();
     for cell in repertoire(view).iter().flat_map(Repertoire::cells) {
@@ -25,7 +24,6 @@ pub(crate) fn grid_cards(view: &View, programs: &[String]) -> Vec<FaultSpec> {
 }
 
 /// Returns a spec for each other form that the database allows, as often as the form's weight says.
-#[allow(dead_code)]
 pub(crate) fn form_cards(view: &View) -> Vec<FaultSpec> {
     let mut cards = Vec::new();
     for (form, weight) in repertoire(view).iter().flat_map(Repertoire::forms) {
