@@ -228,6 +228,8 @@ mod tests {
             assert_eq!(entry.spec.to_string(), expected);
             if let Some(drawn) = entry.drawn {
                 assert!(drawn.parameters["rot"].is_object(), "{fault}");
+            } else {
+                assert_eq!(entry.lasts, BIT_ROT.least_time);
             }
         }
     }

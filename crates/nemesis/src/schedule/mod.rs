@@ -293,8 +293,13 @@ pub fn replay(folder: &Path) -> Result<Vec<ScheduledFault>, Error> {
 
     let mut entries = Vec::new();
     for (id, injection) in drawn {
-        let entry = records::migrate::scheduled_fault(again(injection));
+        let mut entry = records::migrate::scheduled_fault(again(injection));
         let fault = &entry.spec.fault;
+
+        // A fault that is planned again needs the time of today's steps.
+        if entry.drawn.is_none() {
+            entry.lasts = entry.lasts.max(faults::record(fault).least_time);
+        }
 
         if let Some(drawn) = &entry.drawn
             && let Err(problem) = (faults::record(fault).injector.check)(&drawn.parameters)
