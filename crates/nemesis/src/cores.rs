@@ -15,7 +15,7 @@ use stdx::clock::nanos;
 use stdx::sync::lock;
 
 /// Time between two looks at the cluster.
-const LOOK: Duration = Duration::from_millis(25);
+const LOOK: Duration = Duration::from_millis(50);
 /// Time between two looks at its members.
 const LOOK_AT_MEMBERS: Duration = Duration::from_millis(500);
 

@@ -387,6 +387,9 @@ impl Interpreter {
     /// Begins the operations that a fault has ordered, whatever the rate is.
     fn dispatch_orders(&mut self, phase: &mut Phase) {
         self.ordered.retain(|order| !order.answer.is_closed());
+        if self.ordered.is_empty() {
+            return;
+        }
 
         self.dispatch_to_reserve(phase, |request, pinned| {
             !request.op.may_change() && request.node.map(NodeId) == pinned

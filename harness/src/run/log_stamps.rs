@@ -49,14 +49,21 @@ impl Stamper {
         let directory = Log::directory(folder);
         // After an error the stamper polls, and the start of the first node reports the problem.
         let _ = std::fs::create_dir_all(&directory);
-        let writes = Arc::new(Writes::in_directory(&directory));
+        // The directory also has files that change far more often than the logs, such as the nodes' evidence.
+        let writes = Arc::new(Writes::of_names(&directory));
         let (stop, stopped) = mpsc::channel();
 
         let awaited = writes.clone();
         let watch = move || {
+            // A new log may grow before its watch begins.
+            let mut are_all_watched = false;
             while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
-                awaited.wait(UNANNOUNCED);
-                logs.stamp();
+                if are_all_watched {
+                    awaited.wait(UNANNOUNCED);
+                }
+                let new_logs = logs.stamp();
+                new_logs.iter().for_each(|log| awaited.add(log));
+                are_all_watched = new_logs.is_empty();
             }
             logs.stamp();
         };
@@ -100,12 +107,17 @@ impl Logs {
         }
     }
 
-    fn stamp(&mut self) {
+    /// Returns the logs that no earlier call has seen.
+    fn stamp(&mut self) -> Vec<PathBuf> {
+        let mut new_logs = Vec::new();
         let logs = Log::all(&self.folder);
         // Read the clock after the lengths, so that no line gets a time before it was written.
         let time_ns = nanos(self.began.elapsed());
         for log in logs {
-            let stamped = self.stamped.get(&log.source).copied().unwrap_or(0);
+            let stamped = *self.stamped.entry(log.source.clone()).or_insert_with(|| {
+                new_logs.push(log.path.clone());
+                0
+            });
             // A script that writes to `/dev/stderr` opens the log again, and empties it.
             let is_new = stamped == 0 || log.bytes < stamped;
             // No check needs the stamps, so a failed write only waits for the next look.
@@ -113,6 +125,7 @@ impl Logs {
                 self.stamped.insert(log.source, log.bytes);
             }
         }
+        new_logs
     }
 
     /// Appends a stamp, or begins the file anew. The file does not stay open, because large

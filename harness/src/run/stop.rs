@@ -98,7 +98,7 @@ pub fn nothing_judged() -> serde_json::Value {
 /// Stops the run if the history cannot be written, because the rest could not be judged.
 pub async fn when_unwritable(stop: Arc<watch::Sender<bool>>, totals: Arc<Totals>) {
     while !totals.write_failed.load(Relaxed) {
-        tick(Duration::from_millis(50)).await;
+        tick(Duration::from_millis(200)).await;
     }
     let _ = stop.send(true);
 }

@@ -46,13 +46,12 @@ impl Watchers {
             .map(|node| monitor::ask(cluster.clone(), node, status_interval));
         Ok(Watchers {
             of_statuses: asks.map(tokio::spawn).collect(),
-            of_nodes: (watch_cluster(cluster).into_iter())
-                .chain([tokio::spawn(actions::tend(cluster.clone()))])
-                .chain([tokio::spawn(write_messages(
-                    cluster.clone(),
-                    messages.clone(),
-                ))])
-                .collect(),
+            of_nodes: vec![
+                tokio::spawn(monitor::read(cluster.clone())),
+                tokio::spawn(watch_own_disks(cluster.clone())),
+                tokio::spawn(actions::tend(cluster.clone())),
+                tokio::spawn(write_messages(cluster.clone(), messages.clone())),
+            ],
             of_long_logs: tokio::spawn(monitor::trim_logs(cluster.clone())),
             messages,
             of_harness: Some(watch_stalls(cluster)?),
@@ -66,7 +65,7 @@ impl Watchers {
 
     /// Records the last log lines and messages, and then leaves the nodes alone. Their logs still keep to their size limit.
     pub async fn stop_recording(&mut self) {
-        tokio::time::sleep(3 * monitor::READ_EVERY).await;
+        tokio::time::sleep(LISTEN_RARELY + monitor::READ_EVERY).await;
         self.stop_asking();
         self.of_nodes.iter().for_each(JoinHandle::abort);
         self.of_harness = None;
@@ -91,28 +90,25 @@ impl Drop for Watchers {
     }
 }
 
-/// Interval at which messages are fetched from the links. A link remembers
-/// only its last 512 messages.
+/// Interval at which messages are fetched from busy links. A link remembers only its last 512 messages.
 const LISTEN_EVERY: Duration = Duration::from_millis(50);
+/// The same while each link carries few messages, and a batch costs more than its messages do.
+const LISTEN_RARELY: Duration = Duration::from_millis(200);
+const FEW_MESSAGES: usize = 25;
 
 /// Records the messages between nodes until the task is aborted.
 async fn write_messages(cluster: Arc<Cluster>, lines: Arc<Lines>) {
     let mut known = std::collections::BTreeMap::new();
     loop {
+        let mut interval = LISTEN_RARELY;
         for batch in cluster.links().messages(&mut known) {
             lines.append(&batch);
+            if batch.t.len() > FEW_MESSAGES {
+                interval = LISTEN_EVERY;
+            }
         }
-        tick(LISTEN_EVERY).await;
+        tick(interval).await;
     }
-}
-
-fn watch_cluster(cluster: &Arc<Cluster>) -> Vec<tokio::task::JoinHandle<()>> {
-    let mut watchers = Vec::new();
-    for node in cluster.nodes() {
-        watchers.push(tokio::spawn(monitor::read(cluster.clone(), node)));
-    }
-    watchers.push(tokio::spawn(watch_own_disks(cluster.clone())));
-    watchers
 }
 
 /// Records when the machine's own disks hold programs up. A leader whose sync hangs there rightly steps down.

@@ -65,21 +65,25 @@ pub async fn ask(cluster: Arc<Cluster>, node: NodeId, interval: Duration) {
     }
 }
 
-/// Reads new lines of one node's log until the run ends.
-pub async fn read(cluster: Arc<Cluster>, node: NodeId) {
-    let log = cluster.diagnosis().log(node);
-    let mut offset = 0;
+/// Reads new lines of the nodes' logs until the run ends. With a task for each node, each tick would wake a second thread.
+pub async fn read(cluster: Arc<Cluster>) {
+    let nodes = cluster.nodes().into_iter();
+    let mut logs = Vec::from_iter(nodes.map(|node| (node, cluster.diagnosis().log(node), 0)));
     loop {
-        let lines = new_lines(&log, &mut offset).unwrap_or_default();
-        for line in lines.split_inclusive(|byte| *byte == b'\n') {
-            cluster.behaviour().printed(node, line);
-            if let Some(observation) = parse(node, &String::from_utf8_lossy(line), cluster.now_ns())
-            {
-                cluster.members().saw_log(node, &observation);
-                cluster.observe(&observation);
-            }
+        for (node, log, offset) in &mut logs {
+            note_lines(&cluster, *node, &new_lines(log, offset).unwrap_or_default());
         }
         tick(READ_EVERY).await;
+    }
+}
+
+fn note_lines(cluster: &Cluster, node: NodeId, lines: &[u8]) {
+    for line in lines.split_inclusive(|byte| *byte == b'\n') {
+        cluster.behaviour().printed(node, line);
+        if let Some(observation) = parse(node, &String::from_utf8_lossy(line), cluster.now_ns()) {
+            cluster.members().saw_log(node, &observation);
+            cluster.observe(&observation);
+        }
     }
 }
 

@@ -22,20 +22,30 @@ pub struct Writes {
 impl Writes {
     /// Watches a directory, but none below it.
     pub fn in_directory(directory: &Path) -> Writes {
+        let writes = Writes::of_names(directory);
+        writes.add(directory);
+        writes
+    }
+
+    /// Watches which files a directory has, but not what they contain.
+    pub fn of_names(directory: &Path) -> Writes {
         let writes = Writes {
             instance: inotify::init(CreateFlags::CLOEXEC | CreateFlags::NONBLOCK).ok(),
             first_watch: OnceLock::new(),
             is_blind: AtomicBool::new(false),
         };
-        writes.add(directory);
+        writes.watch(directory, WatchFlags::empty());
         writes
     }
 
-    /// Watches a further directory.
-    pub fn add(&self, directory: &Path) {
-        let changes =
-            WatchFlags::MODIFY | WatchFlags::CREATE | WatchFlags::MOVE | WatchFlags::DELETE;
-        let watch = |instance| inotify::add_watch(instance, directory, changes).ok();
+    /// Watches a further directory or file.
+    pub fn add(&self, path: &Path) {
+        self.watch(path, WatchFlags::MODIFY);
+    }
+
+    fn watch(&self, path: &Path, of_content: WatchFlags) {
+        let changes = of_content | WatchFlags::CREATE | WatchFlags::MOVE | WatchFlags::DELETE;
+        let watch = |instance| inotify::add_watch(instance, path, changes).ok();
 
         match self.instance.as_ref().and_then(watch) {
             Some(id) => drop(self.first_watch.set(id)),
@@ -84,6 +94,22 @@ mod tests {
     use super::*;
 
     const LONG: Duration = Duration::from_secs(30);
+
+    #[test]
+    fn a_watch_of_names_ignores_writes_until_their_file_is_added() {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("n1.log");
+        let writes = Writes::of_names(directory.path());
+
+        std::fs::write(&log, "created").unwrap();
+        assert!(writes.wait(LONG));
+        std::fs::write(&log, "ignored").unwrap();
+        assert!(!writes.wait(Duration::from_millis(10)));
+
+        writes.add(&log);
+        std::fs::write(&log, "announced").unwrap();
+        assert!(writes.wait(LONG));
+    }
 
     #[test]
     fn only_a_write_or_giving_up_ends_a_wait() {

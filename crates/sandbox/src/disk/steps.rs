@@ -1,6 +1,7 @@
 //! The steps by which a program changes its files, sorted into kinds without any knowledge of the program.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
+use std::ffi::OsString;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
@@ -44,6 +45,8 @@ pub struct Step {
 /// What a disk has learned of its program's steps.
 #[derive(Debug, Default)]
 pub(super) struct Learned {
+    /// Patterns of recent paths. Most calls go to a few files, and a pattern takes longer than a write.
+    patterns: HashMap<OsString, String>,
     /// Last call on each pattern.
     last: BTreeMap<String, DiskCall>,
     /// Number of steps of each kind.
@@ -58,7 +61,11 @@ impl Learned {
         } else {
             path
         };
-        let mut files = pattern(&path);
+        if self.patterns.len() >= MOST_PATTERNS {
+            self.patterns.clear();
+        }
+        let known = self.patterns.entry(path.clone().into());
+        let mut files = known.or_insert_with(|| pattern(&path)).clone();
         if self.last.len() >= MOST_PATTERNS && !self.last.contains_key(&files) {
             files = "*".into();
         }

@@ -33,7 +33,7 @@ const AT_LEAST: Duration = Duration::from_millis(10);
 /// Time for which a step waits for a node that should answer, in failovers.
 const PATIENTLY: f64 = 2.0;
 /// Time between two looks at the statuses after a step.
-const LOOK_FOR_STATUSES: Duration = Duration::from_millis(1);
+const LOOK_FOR_STATUSES: Duration = Duration::from_millis(3);
 /// Time in which a watch learns the sizes of heartbeats, in failovers.
 const BASELINE: f64 = 0.4;
 /// Time for which a whole cluster may refuse a change of members. etcd demands that its members have been connected for
