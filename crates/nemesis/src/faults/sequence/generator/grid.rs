@@ -372,6 +372,9 @@ impl Draft<'_> {
     fn end_absence_of_all(&mut self, blow: Blow) {
         if self.coin() {
             self.outlast_timers();
+        } else if blow == Blow::Pause {
+            // A pause without any time would change nothing.
+            self.wait(0.2..1.0);
         }
         self.bring_back();
 
