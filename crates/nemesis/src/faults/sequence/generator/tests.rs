@@ -237,7 +237,7 @@ fn the_grid_has_a_card_for_each_situation_victim_and_means() {
         let has_all = |card: &&FaultSpec| {
             settings
                 .iter()
-                .all(|(name, word)| card.text(name) == Some(word))
+                .all(|(name, word)| card.text(name) == Some(*word))
         };
         cards.iter().filter(has_all).count()
     };
