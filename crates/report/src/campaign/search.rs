@@ -15,8 +15,8 @@ use verdict::findings::Summary;
 /// Most cards that a line of the terminal names, if a page has them all.
 const MOST_NAMED: usize = 3;
 
-const LEGEND: &str = "Each deck holds the situations of one kind, and the swarm deals them to its clusters. \
-    A situation is reached once its fault has had an effect.";
+const LEGEND: &str = "A card is a situation: a fault with its settings, or a workload. \
+    A deck has reached a card once that card has had its turn and an effect.";
 
 /// For each system that has a swarm, the cards of each deck that apply to that system.
 pub type Cards = BTreeMap<String, BTreeMap<DeckName, Vec<String>>>;
@@ -45,6 +45,9 @@ pub struct Deck<'a> {
     without_effect: BTreeSet<&'a str>,
     not_reached: BTreeSet<&'a str>,
 }
+
+/// Chooses one of the sets of cards of a deck.
+type Part<'a> = for<'d> fn(&'d Deck<'a>) -> &'d BTreeSet<&'a str>;
 
 impl<'a> Deck<'a> {
     fn add(&mut self, dealt: &'a Dealt) {
@@ -140,17 +143,22 @@ impl<'a> Search<'a> {
 
     /// Returns the cards that were played, but never had an effect.
     pub fn without_effect(&self) -> BTreeSet<&'a str> {
-        &self.cards(|deck| &deck.without_effect) - &self.cards(|deck| &deck.reached)
+        self.open(|deck| &deck.without_effect)
     }
 
     /// Returns the cards that no deck has played.
     pub fn not_reached(&self) -> BTreeSet<&'a str> {
-        let played = &self.cards(|deck| &deck.reached) | &self.without_effect();
-        &self.cards(|deck| &deck.not_reached) - &played
+        &self.open(|deck| &deck.not_reached) - &self.without_effect()
     }
 
-    fn cards(&self, part: for<'d> fn(&'d Deck<'a>) -> &'d BTreeSet<&'a str>) -> BTreeSet<&'a str> {
-        self.decks.iter().flat_map(part).copied().collect()
+    /// Returns some cards of each deck, without those that had an effect in another deck or beside another card.
+    fn open(&self, part: Part<'a>) -> BTreeSet<&'a str> {
+        let mut cards = BTreeSet::from_iter(self.decks.iter().flat_map(part).copied());
+        cards.retain(|card| {
+            !self.situations.faults.contains(*card)
+                && !self.decks.iter().any(|deck| deck.reached.contains(card))
+        });
+        cards
     }
 
     /// Says which of the basic faults have had no effect, as a clause. `None` if each that can act has had one.
@@ -251,7 +259,7 @@ impl<'a> Search<'a> {
         let ordeal_s: f64 = self.decks.iter().map(|deck| deck.ordeal_s).sum();
         if ordeal_s > 0.0 {
             lines.push(format!(
-                "CPU time: {:.0} s, of which Ordeal itself used {}",
+                "CPU time of the lanes: {:.0} s, of which Ordeal itself used {}",
                 self.cpu_s(),
                 share(ordeal_s, self.cpu_s())
             ));
@@ -266,7 +274,7 @@ impl<'a> Search<'a> {
                 "Lane",
                 "Deck",
                 "#Clusters",
-                "#Situations reached",
+                "#Cards reached",
                 "#CPU time",
                 "#Share",
                 "#Used by Ordeal",
@@ -326,19 +334,22 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Html {
         @for search in Search::all(page.summary, page.cards) {
             (search.table(page.summary))
             (list(search.counts()))
-            (folded("Reached", &search.cards(|deck| &deck.reached)))
-            (folded("Played without an effect", &search.without_effect()))
-            (folded("Not reached", &search.not_reached()))
+            (folded("Cards that were reached", &search, |deck| &deck.reached))
+            (folded("Cards that were played without an effect", &search, |deck| &deck.without_effect))
+            (folded("Cards that were not reached", &search, |deck| &deck.not_reached))
         }
     }
 }
 
-fn folded(title: &str, cards: &BTreeSet<&str>) -> Html {
+fn folded<'a>(title: &str, search: &Search<'a>, part: Part<'a>) -> Html {
+    let cards = search.decks.iter().flat_map(part).count();
     html! {
-        @if !cards.is_empty() {
+        @if cards > 0 {
             details {
-                summary { (title) " (" (count(cards.len() as u64)) ")" }
-                p { @for card in cards { code { (card) } " " } }
+                summary { (title) " (" (count(cards as u64)) ")" }
+                @for deck in search.decks.iter().filter(|deck| !part(deck).is_empty()) {
+                    p { b { (deck.name.lane) "/" (deck.name.deck) ":" } @for card in part(deck) { " " code { (card) } } }
+                }
             }
         }
     }

@@ -390,7 +390,7 @@ fn the_search_sums_up_each_deck_and_names_the_cards_that_were_not_reached() {
             "lane light: 2 clusters, 60.0 % of the CPU time; reached a 2 of 3, b 0 of 5",
             "reached: 1 pair of a fault or scenario and a workload, 6 catch-ups with an open watch",
             "tasks: vacuum 3 times (2 on 2,000 old keys)",
-            "CPU time: 50 s, of which Ordeal itself used 30.0 %",
+            "CPU time of the lanes: 50 s, of which Ordeal itself used 30.0 %",
             "played without an effect: term",
             "not reached: hold, flaky, reset, and 2 more on the page",
         ]
@@ -400,7 +400,7 @@ fn the_search_sums_up_each_deck_and_names_the_cards_that_were_not_reached() {
         &[
             ">2 of 3<",
             "href=\"#crash-",
-            "Not reached (5)",
+            "not reached (5)",
             "<code>swizzle</code>",
         ],
     );

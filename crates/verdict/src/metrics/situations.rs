@@ -13,13 +13,15 @@ use records::faults::{self, PAUSE};
 use records::plan::Plan;
 use records::result::situations::Situations;
 use records::run::injection::Injection;
-use records::run::observation::{ActionOutcome, Observation};
+use records::run::observation::Observation;
 use records::run::{calls, steps};
 
 /// Most time between an operation and an event that the operation comes right before or right after.
 const NEAR_NS: u64 = 1_000_000_000;
 /// Number of the first operations of a fault among which the parts of a mix are sought. A heavy load has millions.
 const MOST_OPERATIONS: usize = 1_000;
+/// Shape of an action that is a repair, and no task.
+const PROVOKED: &str = "provoked";
 
 /// Counts the situations of a run whose database had `old_keys`.
 pub fn of(
@@ -46,7 +48,7 @@ pub fn of(
     };
 
     let mut situations = Situations {
-        faults: in_force.into_iter().map(|fault| fault.fault).collect(),
+        faults: in_force.iter().map(|fault| fault.fault.clone()).collect(),
         pairs: course.pairs(injections, &plan.stimulus.workload),
         leader_pauses_with_lease: course.leader_pauses_with_lease(),
         ..Situations::default()
@@ -55,25 +57,23 @@ pub fn of(
         situations.catch_ups_with_watch = course.catch_ups_with_watch();
     }
 
-    // Each name that is not in the table of faults is that of an action.
-    if injections
-        .iter()
-        .all(|fault| faults::find(&fault.fault).is_none())
-    {
+    if injections.iter().all(is_action) {
         situations.commits_without_faults = course.commits(0, u64::MAX).count() as u64;
     }
 
-    // Repairs are actions too, but no plan orders them.
-    for observation in observations {
-        if let Observation::Action(action) = observation
-            && action.outcome == ActionOutcome::Worked
-            && situations.faults.contains(&action.name)
-        {
-            let runs = situations.tasks.entry(action.name.clone()).or_default();
-            *runs.entry(old_keys).or_default() += 1;
-        }
+    for action in in_force
+        .iter()
+        .filter(|fault| is_action(fault) && fault.shape != PROVOKED)
+    {
+        let runs = situations.tasks.entry(action.fault.clone()).or_default();
+        *runs.entry(old_keys).or_default() += 1;
     }
     situations
+}
+
+/// Each name that is not in the table of faults is that of an operator's action.
+fn is_action(fault: &Injection) -> bool {
+    faults::find(&fault.fault).is_none()
 }
 
 /// What happened when in a run.
