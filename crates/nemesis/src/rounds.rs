@@ -19,10 +19,10 @@ use crate::{Nemesis, tasks};
 use records::faults::BASIC;
 use records::plan::{FaultSpec, Plan};
 
-/// Number of injections in the round of a fault that has only one step.
-const INJECTIONS: usize = 3;
+/// Most injections in the round of a fault that has no effect. The cluster may be in another state at the next injection.
+const TRIES: usize = 3;
 /// Number of intervals that outlast election timeouts and leases.
-const OUTLASTING: u32 = 6;
+const OUTLASTING: u32 = 4;
 
 impl Nemesis {
     /// Plays one round after another until the time is over.
@@ -98,7 +98,7 @@ struct Round<'a> {
 }
 
 impl Round<'_> {
-    /// Injects a fault several times, beside its companions. Returns whether the fault had an effect, or `None` if the time of
+    /// Injects a fault beside its companions. Returns whether the fault had an effect, or `None` if the time of
     /// the faults was over before its first injection.
     async fn play(
         &self,
@@ -122,9 +122,12 @@ impl Round<'_> {
         let outlasts = self.cards.len() > 1 && rng.random();
         let mut least = self.plan.stimulus.interval * OUTLASTING * u32::from(outlasts);
         let mut played = None;
-        for _ in 0..INJECTIONS {
+        for _ in 0..TRIES {
             let least = std::mem::take(&mut least);
             played = played.max(track.play(card, least, self.until, stop).await);
+            if played == Some(true) {
+                break;
+            }
         }
 
         end.send_replace(true);

@@ -11,6 +11,7 @@ use super::{Swarm, cards, one, varied};
 use crate::crash_states;
 use crate::faults::Parse as _;
 use crate::faults::{Crashes, KILL, LINK_SCENARIO, PAUSE, REQUEST_POINT, SERVICE};
+use cluster::deployment::backups::BACKUP;
 use records::faults::BASIC;
 use records::plan::fault_spec::{Chosen, Shape};
 use records::plan::{FaultSpec, Plan};
@@ -180,6 +181,8 @@ impl Swarm {
         if row.deck.has_companions {
             let view = self.view_of(plan);
             let mut tasks = cards::tasks(self, &view);
+            // A backup costs a second cluster after the run.
+            tasks.retain(|task| task.fault != BACKUP);
             tasks.shuffle(rng);
             tasks.truncate(2);
 

@@ -104,6 +104,7 @@ pub(super) static LANES: [Lane; 3] = [
         decks: &[
             Deck {
                 name: "grid",
+                parts: 3,
                 cards: Some(cards::grid),
                 load: Load::Ordered,
                 ..USUAL
