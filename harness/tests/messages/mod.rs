@@ -76,7 +76,7 @@ const LINES: &[&str] = &[
     "campaign --preset nightly --setting sync=never",
     "campaign --preset nightly --workload set",
     "campaign --preset nightly --shard 4/3",
-    "campaign --preset nightly --budget 20",
+    "campaign --preset nightly --budget 15",
     "campaign --preset nightly --system etdc",
     "merge no-such-directory",
     "--label commit",

@@ -1,3 +1,5 @@
+//! Tests of the observers, against a scripted store.
+
 use std::collections::BTreeSet;
 
 use checker::Process;

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use super::{corruptible, planted_bugs, scenario_flags, varied};
 use cluster::deployment::white_box::{PlantedBugs, WhiteBox};
 use records::built_in;
-use records::faults::{Facts, SCENARIO};
+use records::faults::{Capability, Facts};
 
 /// Shortest election timeout of a node without that flag.
 const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
@@ -53,7 +53,10 @@ impl WhiteBox for Insides {
     }
 
     fn draw_flags(&self, faults: &[&Facts], given: &[String], rng: &mut StdRng) -> Vec<String> {
-        if faults.iter().any(|fault| fault.name == SCENARIO.name) {
+        if faults
+            .iter()
+            .any(|fault| fault.is_scenario && fault.needs == Capability::Frames)
+        {
             return varied::flags(&varied::of_groups(scenario_flags::FLAGS, given, rng), rng);
         }
 

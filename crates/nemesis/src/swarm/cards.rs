@@ -6,7 +6,7 @@ use crate::faults::{
     self, CATCH_UP, CRASH_POINT, DISK_ERROR, DISK_FULL, FAILPOINT, Fault, HEALTHY_CORE,
     LINK_SCENARIO, MEMBERSHIP, Move, NEW_MEMBERS, OF_DISKS, PROGRAM, REQUEST_POINT, SCENARIO,
 };
-use records::faults::{Family, Power};
+use records::faults::{Capability, Family, Power};
 use records::plan::FaultSpec;
 use records::plan::fault_spec::Chosen;
 
@@ -101,9 +101,10 @@ pub(super) fn tasks(swarm: &Swarm, view: &View) -> Vec<FaultSpec> {
 /// Returns the faults that are neither scenarios nor actions, and have no deck of their own.
 fn plain(swarm: &Swarm) -> impl Iterator<Item = FaultSpec> {
     let names = swarm.faults.iter().filter(|name| {
-        !faults::record(name).is_scenario
+        let fault = faults::record(name);
+        !fault.is_scenario
             && !swarm.view.actions.contains_key(*name)
-            && ![FAILPOINT.name, REQUEST_POINT.name].contains(&name.as_str())
+            && ![Capability::Tracing, Capability::Requests].contains(&fault.needs)
     });
     names.map(|name| FaultSpec::plain(name))
 }

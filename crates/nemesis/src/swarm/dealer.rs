@@ -11,6 +11,7 @@ use rand::seq::SliceRandom as _;
 use super::lanes::Row;
 use super::{Swarm, cards};
 use crate::faults::{self, Parse as _};
+use records::faults::Capability;
 use records::plan::{FaultSpec, Plan};
 use records::run::seen::Plays;
 use records::series::dealt::DeckName;
@@ -94,7 +95,7 @@ impl Swarm {
             let scenario = card.text("name").unwrap_or_default();
             self.faults.contains(&card.fault)
                 && faults::scenario_fits(scenario, self.profile.lacks_roles)
-                && !(is_blind && card.fault == faults::REQUEST_POINT.name)
+                && !(is_blind && card.facts().needs == Capability::Requests)
         })
     }
 

@@ -47,8 +47,8 @@ pub(super) enum Load {
     Light,
     /// Mostly writes. A node needs a snapshot only if it has missed more writes than the log keeps.
     Writes,
-    /// Many clients. Most wait for nodes that are cut off, and some must be free in the milliseconds in which a step can go
-    /// wrong.
+    /// Many clients at a high rate. Most wait for nodes that are cut off, and some must send a request in the milliseconds
+    /// in which a step can go wrong.
     Crowd,
     /// As many operations as the lane's share of the machine serves.
     Heavy,

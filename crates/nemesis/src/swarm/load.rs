@@ -144,6 +144,7 @@ impl Swarm {
             },
             Load::Crowd => Clients {
                 count: 4 * MOST_CLIENTS,
+                rate: capacity.heavy(self.cores_for_heavy_load(row)),
                 is_open: false,
                 ..light
             },

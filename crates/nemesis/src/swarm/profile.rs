@@ -139,7 +139,8 @@ impl Profile {
 
     /// Returns the time until a node that has ended answers again. Other faults can only add to it.
     pub(super) fn restart(&self) -> Duration {
-        let restart = shortest(&self.restarts_s).unwrap_or(Duration::MAX);
+        // A first start has much more to do than a restart.
+        let restart = shortest(&self.restarts_s).unwrap_or(self.start() / 2);
         restart.min(self.start())
     }
 

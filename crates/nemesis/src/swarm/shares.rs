@@ -147,10 +147,13 @@ impl Swarm {
         let taken = others + hands.map(|hand| hand.cores).sum::<f64>();
         let needed = self.next_row().map_or_default(|row| self.cores_of(row));
 
+        // Half of the next episode may exceed the limit. Otherwise a machine that carries few episodes would stay far below it.
+        let fits = taken + needed / 2.0 <= self.own_cores();
+
         // An estimate can be too high, as while a cluster waits out a failed recovery.
         let reserve = cores() as f64 * (1.0 - BUSY);
-        let has_lull = since >= LOAD_SHOWS && needed.min(1.0) + reserve <= idle_cpus;
-        going < self.most_at_once() && (taken + needed <= self.own_cores() || has_lull)
+        let has_lull = since >= LOAD_SHOWS && needed / 2.0 + reserve <= idle_cpus;
+        going < self.most_at_once() && (fits || has_lull)
     }
 }
 

@@ -14,6 +14,7 @@ const TASKS: [&str; 2] = ["compact", "vacuum"];
 fn base() -> Plan {
     let mut base = fixture::usual_plan();
     base.stimulus.time = Duration::from_secs(600);
+    base.target.verbs = ["read", "write", "cas", "txn"].map(Into::into).into();
     base
 }
 

@@ -9,11 +9,11 @@ use crate::metrics::blocks::{self, Block};
 use crate::metrics::fault_windows::{self, Window};
 use crate::metrics::leaders::{Leaders, Role};
 use crate::metrics::operations::{self, Answer, KEEP_ALIVE, Sample, Samples};
-use records::faults::{self, PAUSE};
+use records::faults;
 use records::plan::Plan;
 use records::result::situations::Situations;
 use records::run::injection::Injection;
-use records::run::observation::Observation;
+use records::run::observation::{Harm, Observation};
 use records::run::{calls, steps};
 
 /// Most time between an operation and an event that the operation comes right before or right after.
@@ -35,7 +35,8 @@ pub fn of(
     let mut in_force = steps::in_force(injections, observations);
     in_force.retain(|fault| fault.was_drawn() && fault.effect.is_some());
 
-    let pauses = in_force.iter().filter(|fault| fault.fault == PAUSE.name);
+    let pause = Harm::Pause.to_string();
+    let pauses = in_force.iter().filter(|fault| fault.fault == pause);
     let pauses = Vec::from_iter(pauses.cloned());
     let mut cuts = blocks::recorded(observations, u64::MAX);
     cuts.retain(|block| block.receiver.is_some());
@@ -236,7 +237,7 @@ mod tests {
 
     fn pause_now(script: &Script, node: &str) -> Injection {
         Injection {
-            fault: PAUSE.name.into(),
+            fault: faults::PAUSE.name.into(),
             targets: vec![node.into()],
             injected_ns: Some([script.now_ns(); 2]),
             healed_ns: Some([script.now_ns() + 1; 2]),

@@ -10,7 +10,9 @@ use serde_json::{Value, json};
 use super::read_run;
 use crate::run::options::RunOptions;
 use crate::series;
+use nemesis::swarm::Usage;
 use records::plan::{CrashModel, Plan};
+use records::run::seen::Seen;
 
 /// Choices of a user, of which each case takes some.
 const OWN_FLAGS: [&str; 15] = [
@@ -53,8 +55,27 @@ fn drawn_plans() -> impl Iterator<Item = Plan> {
         let mut flags = Vec::from_iter(OWN_FLAGS.into_iter().filter(|_| rng.random_bool(0.3)));
         flags.extend(FAULTS.choose(rng));
 
-        *parsed(&flags.join(" ")).seeded(seed).plan
+        episode(&flags.join(" "), seed)
     })
+}
+
+/// Returns the plan of a run. For a swarm, that is an episode after the survey, and the seed decides about its deck.
+fn episode(flags: &str, seed: u64) -> Plan {
+    let mut options = parsed(flags);
+
+    if let Some(swarm) = &mut options.swarm {
+        let seen = Seen {
+            start_s: 0.5,
+            ..Seen::default()
+        };
+        swarm.learn(&options.plan, Some(seen), Usage::default());
+
+        for earlier in 0..seed % 20 {
+            let plan = swarm.plan(earlier, &options.plan);
+            swarm.begins(&swarm.next_deck().unwrap(), &plan);
+        }
+    }
+    *options.seeded(seed).plan
 }
 
 /// Returns the values that act in a run. A command makes every choice the user's.
@@ -87,9 +108,7 @@ fn a_stored_plan_still_knows_who_chose_what() {
 
 #[test]
 fn a_repeat_has_the_old_draws_and_todays_choices() {
-    let earlier = parsed("--nemesis swarm --strict --replication async")
-        .seeded(1)
-        .plan;
+    let earlier = episode("--nemesis swarm --strict --replication async", 0);
     let [first, second, ..] = &earlier.stimulus.drawn_flags[..] else {
         panic!("too few draws: {earlier:?}");
     };

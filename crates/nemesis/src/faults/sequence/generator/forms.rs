@@ -425,7 +425,10 @@ impl Draft<'_> {
                     self.take_away(vec![node], absence);
                     has_fault = true;
                 }
-                3 => self.bring_back(),
+                3 => {
+                    self.release_in_stages();
+                    self.bring_back();
+                }
                 4 if has_fault => self.wait(0.0..2.0),
                 5 if has_fault => self.let_majority_work(),
                 // A whole cluster must accept each request, and a follower may refuse it.
