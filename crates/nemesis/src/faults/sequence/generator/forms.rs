@@ -423,12 +423,10 @@ impl Draft<'_> {
                 0..3 if !self.absent().contains(&node) => {
                     let absence = self.absence(&absences);
                     self.take_away(vec![node], absence);
+                    self.release_in_stages();
                     has_fault = true;
                 }
-                3 => {
-                    self.release_in_stages();
-                    self.bring_back();
-                }
+                3 => self.bring_back(),
                 4 if has_fault => self.wait(0.0..2.0),
                 5 if has_fault => self.let_majority_work(),
                 // A whole cluster must accept each request, and a follower may refuse it.
