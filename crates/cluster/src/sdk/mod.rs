@@ -55,8 +55,6 @@ const LIBRARY: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/libvoidstar.so"
 const MOUNTED: &str = "/usr/lib/ordeal";
 /// Time between two looks for records. A record's time is late by at most this much.
 const LOOK_EVERY: Duration = Duration::from_millis(10);
-/// The same until the first use. Only the first program that opens a file of the SDK waits for this long.
-const WHILE_UNUSED: Duration = Duration::from_millis(200);
 
 /// Returns the files of a run that a container needs, each with its path inside.
 pub fn binds(run: &Path) -> [(PathBuf, &'static str); 2] {
@@ -186,7 +184,7 @@ impl Sdk {
 
     /// Waits until the next look would be due. Returns false as soon as a program writes or opens one of its files.
     fn stays_unused(&self) -> bool {
-        let has_changed = self.writes.wait(WHILE_UNUSED);
+        let has_changed = self.writes.wait(LOOK_EVERY);
         !has_changed && !lock(&self.state).inboxes.values().any(Inbox::is_opened)
     }
 
