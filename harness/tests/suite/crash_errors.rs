@@ -71,7 +71,7 @@ fn live_a_repeated_sync_fails_only_with_errors() {
 #[test]
 #[ignore = "a live run"]
 fn live_a_program_that_is_killed_after_its_error_is_not_valid() {
-    let flags = with_errors().replace("--errors", "--errors --time 3");
+    let flags = with_errors().replace("--errors", "--errors --time 10");
     let said = ["failed with EIO, and the program hung and was killed"];
     store("hangs after a failed sync").harness(&flags, 2, &said);
 }

@@ -81,7 +81,8 @@ fn live_a_replay_starts_on_the_failed_state_until_the_program_changes() {
 fn live_a_replay_says_whether_the_recovery_from_its_state_is_fixed() {
     let store = store("read-only", "");
     let directory = store.path();
-    run(directory, FLAGS).expect(3, &[]);
+    // A replay is valid only if this run has had enough operations.
+    run(directory, &FLAGS.replace("--rate 50", "--rate 300")).expect(3, &[]);
     let states = directory
         .join(LATEST)
         .canonicalize()
