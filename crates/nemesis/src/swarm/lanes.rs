@@ -116,6 +116,7 @@ pub(super) static LANES: [Lane; 3] = [
             },
             Deck {
                 name: "forms",
+                parts: 3,
                 cards: Some(cards::forms),
                 load: Load::Ordered,
                 ..USUAL
