@@ -102,7 +102,7 @@ impl Swarm {
         let is_alone = match row.deck.nodes {
             Nodes::Several => false,
             Nodes::One => true,
-            Nodes::Either => rng.random(),
+            Nodes::Either => number == 0 || number > 1 && rng.random(),
         };
         let mut sizes = self.sizes.clone();
         if is_alone && sizes.contains(&1) {

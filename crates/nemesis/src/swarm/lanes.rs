@@ -60,7 +60,7 @@ pub(super) enum Nodes {
     Several,
     /// One node if the database allows that, because no replica can then hide a loss.
     One,
-    /// A coin flip decides.
+    /// The first two clusters take the extremes, and then a coin flip decides.
     Either,
 }
 

@@ -1,6 +1,6 @@
 //! Tests of the swarm. They count situations, need no cluster, and name no bug.
 
-use super::lanes::{Data, LANES, Load};
+use super::lanes::{Data, LANES, Load, Nodes};
 use super::*;
 use crate::faults::{self, Parse as _};
 use cluster::deployment::actions::Action;
@@ -266,6 +266,17 @@ fn the_first_clusters_of_a_deck_take_the_extreme_values() {
     assert_eq!(flags[0], "--count=2 --time=10ms --size=64kB");
     assert_eq!(flags[1], "--count=100000 --time=1s --size=2GB");
     assert!(flags.iter().any(|flags| flags.contains("--count=20 ")));
+}
+
+#[test]
+fn a_deck_for_either_size_begins_with_one_node_and_then_has_a_cluster() {
+    let mut episodes = night(&mut surveyed(&[3, 1]), 100);
+    episodes.retain(|episode| episode.row.deck.nodes == Nodes::Either);
+    let deck = episodes[0].dealt.name.clone();
+    episodes.retain(|episode| episode.dealt.name == deck);
+
+    let sizes = episodes.iter().map(|episode| episode.plan.stimulus.nodes);
+    assert_eq!(Vec::from_iter(sizes.take(2)), [1, 3]);
 }
 
 #[test]
