@@ -67,10 +67,13 @@ impl Nemesis {
                 break;
             };
 
-            // The end of the run cuts the last card short, unless that card outlasts the run.
-            let is_in_time = Instant::now() + self.limits.failover() < until && !*stop.borrow();
-            let is_finished = is_in_time || had_effect && card.fault.comes_last;
-            self.note_turn(spec, is_finished, had_effect);
+            // A scenario counts its effect at its first step, but the end of the run may cut it off before its hard case.
+            let is_over = Instant::now() >= until || *stop.borrow();
+            let is_cut_off = card.fault.is_scenario && !card.fault.comes_last && is_over;
+            let is_left_out = !had_effect && Instant::now() + self.limits.failover() >= until;
+            if !is_cut_off && !is_left_out {
+                self.note_turn(spec, had_effect);
+            }
         }
 
         // Only a panic makes a task fail, and `panics::forbid` ends the run for that.
@@ -78,14 +81,12 @@ impl Nemesis {
     }
 
     /// Notes the turn of a fault, so that the swarm knows the position of its deck.
-    pub(super) fn note_turn(&self, spec: &FaultSpec, is_finished: bool, had_effect: bool) {
-        if is_finished || had_effect {
-            self.cluster.behaviour().note(|seen| {
-                let plays = seen.cards.entry(spec.to_string()).or_default();
-                plays.finished += u32::from(is_finished);
-                plays.with_effect += u32::from(had_effect);
-            });
-        }
+    pub(super) fn note_turn(&self, spec: &FaultSpec, had_effect: bool) {
+        self.cluster.behaviour().note(|seen| {
+            let plays = seen.cards.entry(spec.to_string()).or_default();
+            plays.finished += 1;
+            plays.with_effect += u32::from(had_effect);
+        });
     }
 }
 

@@ -91,7 +91,7 @@ impl Nemesis {
             if !self.remember_last_sequence() {
                 return;
             }
-            self.note_turn(spec, true, had_effect);
+            self.note_turn(spec, had_effect);
         }
     }
 

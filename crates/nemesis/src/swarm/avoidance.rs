@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 
 use super::Swarm;
-use super::lanes::Load;
+use super::lanes::{Load, Nodes};
 use crate::faults;
 use records::faults::Power;
 use records::plan::{CrashModel, Plan};
@@ -37,8 +37,15 @@ impl Swarm {
                 && self.avoid_faults(&needs.faults, base);
         }
 
+        // A single node could play none of the cards of such a deck.
+        let needs_several = self
+            .next_row()
+            .is_some_and(|row| row.deck.nodes == Nodes::Several);
+        let least = if needs_several { 3 } else { 1 };
         let avoids_size = needs.nodes.is_some_and(|needed| {
-            retain_some(&mut self.sizes, |size| usize::from(*size) != needed)
+            retain_some(&mut self.sizes, |size| {
+                usize::from(*size) != needed && *size >= least
+            })
         });
         avoids_size || !needs.faults.is_empty() && self.avoid_faults(&needs.faults, base)
     }

@@ -3,8 +3,8 @@
 use super::{Swarm, View};
 use crate::faults::Parse as _;
 use crate::faults::{
-    self, CATCH_UP, CRASH_POINT, DISK_ERROR, DISK_FULL, FAILPOINT, Fault, HEALTHY_CORE,
-    LINK_SCENARIO, MEMBERSHIP, Move, NEW_MEMBERS, OF_DISKS, PROGRAM, REQUEST_POINT, SCENARIO,
+    self, CATCH_UP, CRASH_POINT, DISK_ERROR, FAILPOINT, Fault, HEALTHY_CORE, LINK_SCENARIO,
+    MEMBERSHIP, Move, NEW_MEMBERS, OF_DISKS, PROGRAM, REQUEST_POINT, SCENARIO,
 };
 use records::faults::{Capability, Family, Power};
 use records::plan::FaultSpec;
@@ -64,8 +64,8 @@ pub(super) fn requests(_: &Swarm, _: &View) -> Vec<FaultSpec> {
 pub(super) fn disk_faults(swarm: &Swarm, _: &View) -> Vec<FaultSpec> {
     let mut cards = Vec::from_iter(plain(swarm).filter(|card| is_of_disks(card.row())));
 
-    // These scenarios need mounted disks, which every cluster with crash states has.
-    if swarm.saves_states && swarm.has(&DISK_FULL) {
+    // These scenarios need mounted disks, as the fault `disk-error` does.
+    if swarm.has(&DISK_ERROR) {
         cards.extend(OF_DISKS.map(|name| variant(&LINK_SCENARIO, name)));
     }
     with_programs(swarm, cards)

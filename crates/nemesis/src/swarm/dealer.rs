@@ -79,8 +79,11 @@ impl Swarm {
     pub(super) fn applies(&self, row: Row) -> bool {
         match row.deck.cards {
             Some(_) => self.cards_of(row).next().is_some(),
-            // If all nodes are spared from faults, the commands still run.
-            None => !self.workloads.is_empty() || self.decks.values().all(Vec::is_empty),
+            // If no fault can act, the commands still run.
+            None => {
+                !self.workloads.is_empty()
+                    || Row::all().all(|other| self.cards_of(other).next().is_none())
+            }
         }
     }
 

@@ -10,7 +10,9 @@ use super::lanes::{Load, Nodes, Row};
 use super::{Swarm, cards, one, varied};
 use crate::crash_states;
 use crate::faults::Parse as _;
-use crate::faults::{Crashes, KILL, LINK_SCENARIO, PAUSE, REQUEST_POINT, SERVICE};
+use crate::faults::{
+    Crashes, DISK_ERROR, KILL, LINK_SCENARIO, OF_DISKS, PAUSE, REQUEST_POINT, SERVICE,
+};
 use cluster::deployment::backups::BACKUP;
 use records::faults::BASIC;
 use records::plan::fault_spec::{Chosen, Shape};
@@ -186,7 +188,13 @@ impl Swarm {
             tasks.shuffle(rng);
             tasks.truncate(2);
 
-            for companion in BASIC.map(FaultSpec::plain).into_iter().chain(tasks) {
+            // The run mounts its disks only for a fault that always needs them.
+            let mut scenarios = hand.iter().filter_map(|card| card.text("name"));
+            let needs_disks = scenarios.any(|name| OF_DISKS.contains(&name));
+            let for_disks = needs_disks.then(|| FaultSpec::plain(DISK_ERROR.name));
+
+            let basics = BASIC.map(FaultSpec::plain).into_iter();
+            for companion in basics.chain(tasks).chain(for_disks) {
                 let can_act = self.faults.contains(&companion.fault) && companion.can_aim(&view);
                 if can_act && !hand.contains(&companion) {
                     hand.push(companion);

@@ -114,7 +114,6 @@ impl Swarm {
     fn view_of(&self, plan: &Plan) -> View {
         View {
             layout: plan.layout(),
-            most_down: plan.stimulus.most_down,
             ..self.view.clone()
         }
     }
@@ -166,9 +165,7 @@ impl Swarm {
         // A crashed node shows what it has lost only when it serves clients again.
         plan.stimulus.restart_crashed = true;
         plan.stimulus.stop_on_evidence = plan.stimulus.stop_on_violation;
-        if !self.given.contains("cadence") {
-            plan.stimulus.cadence = Cadence::Deck;
-        }
+        plan.stimulus.cadence = Cadence::Deck;
         if self.given.contains("interval") && !self.needs_survey() {
             plan.stimulus.interval = base.stimulus.interval;
         }
@@ -229,9 +226,15 @@ impl Swarm {
 
         let workload = dealer::key(row, &plan.stimulus.workload);
         let mut advance = BTreeMap::from([(row.key().into(), 1), (workload, 1)]);
-        for (card, plays) in played.iter().filter(|(_, plays)| plays.finished > 0) {
+        for (card, plays) in &played {
             // A small deck goes round several times on one cluster.
             advance.insert(dealer::key(row, card), plays.finished);
+        }
+
+        // A card that needs more than a whole episode must not open every later hand.
+        if let Some(first) = plan.stimulus.specs.first().filter(|_| seen.is_some()) {
+            let key = dealer::key(row, &cards::name(first));
+            advance.entry(key).or_insert(1);
         }
         self.positions.add(&advance);
 

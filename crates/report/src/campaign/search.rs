@@ -334,15 +334,19 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Html {
         @for search in Search::all(page.summary, page.cards) {
             (search.table(page.summary))
             (list(search.counts()))
-            (folded("Cards that were reached", &search, |deck| &deck.reached))
-            (folded("Cards that were played without an effect", &search, |deck| &deck.without_effect))
-            (folded("Cards that were not reached", &search, |deck| &deck.not_reached))
+            (folded("Cards that were reached", &search, |deck| deck.reached.clone()))
+            (folded("Cards that were played without an effect", &search, |deck| &deck.without_effect & &search.without_effect()))
+            (folded("Cards that were not reached", &search, |deck| &deck.not_reached & &search.not_reached()))
         }
     }
 }
 
-fn folded<'a>(title: &str, search: &Search<'a>, part: Part<'a>) -> Html {
-    let cards = search.decks.iter().flat_map(part).count();
+fn folded<'a>(
+    title: &str,
+    search: &Search<'a>,
+    part: impl Fn(&Deck<'a>) -> BTreeSet<&'a str>,
+) -> Html {
+    let cards = BTreeSet::from_iter(search.decks.iter().flat_map(&part)).len();
     html! {
         @if cards > 0 {
             details {

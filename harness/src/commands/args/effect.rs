@@ -169,7 +169,13 @@ pub fn idle(
 ) -> Result<Vec<String>, Error> {
     let mut found = of_system(args, plan, system, in_all_modes);
     // A drawn fault may need any of these flags.
-    if !is_swarm {
+    if is_swarm {
+        found.push(Idle {
+            flag: "cadence",
+            why: "a swarm always has the cadence deck".into(),
+            is_claimed: false,
+        });
+    } else {
         found.extend(of_faults(args, plan, system));
     }
     if given.has("disk-model") {

@@ -105,6 +105,7 @@ pub fn of(
     let faults = faults.filter(|name| !keeps_power || record(name).power != Power::Lost);
     let view = View {
         promises: promises.clone(),
+        most_down: plan.stimulus.most_down,
         ..View::of(can, largest)
     };
     let faults = faults.filter(|name| FaultSpec::plain(name).can_aim(&view));
