@@ -90,7 +90,7 @@ impl Nemesis {
     }
 }
 
-/// What the rounds of a run share.
+/// The inputs that all rounds of a run share.
 struct Round<'a> {
     nemesis: &'a Arc<Nemesis>,
     plan: &'a Plan,

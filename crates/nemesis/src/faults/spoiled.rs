@@ -38,7 +38,7 @@ pub(super) trait Spoil: Parameters {
     const STAYS: bool = false;
 
     /// Draws the parameters, and describes the fault on these nodes.
-    fn draw(whom: &str, rng: &mut StdRng) -> (Self, String);
+    fn draw(nodes: &str, rng: &mut StdRng) -> (Self, String);
     /// Explains why the files of a node cannot be spoiled. `None` if they can.
     fn obstacle(_: &Cluster, _: NodeId) -> Option<String> {
         None
@@ -184,8 +184,8 @@ pub(super) struct BitFlip {
 impl Spoil for BitFlip {
     const MUST_REFUSE: bool = true;
 
-    fn draw(whom: &str, rng: &mut StdRng) -> (Self, String) {
-        let words = format!("a bit on the disk of {whom} was flipped");
+    fn draw(nodes: &str, rng: &mut StdRng) -> (Self, String) {
+        let words = format!("a bit on the disk of {nodes} was flipped");
         (BitFlip { draw: rng.random() }, words)
     }
 
@@ -211,8 +211,8 @@ struct Wipe {}
 impl Spoil for Wipe {
     const STAYS: bool = true;
 
-    fn draw(whom: &str, _: &mut StdRng) -> (Self, String) {
-        (Wipe {}, format!("{whom} got a new disk"))
+    fn draw(nodes: &str, _: &mut StdRng) -> (Self, String) {
+        (Wipe {}, format!("{nodes} got a new disk"))
     }
 
     fn obstacle(cluster: &Cluster, node: NodeId) -> Option<String> {

@@ -50,7 +50,7 @@ pub(super) enum Load {
     /// Many clients at a high rate. Most wait for nodes that are cut off, and some must send a request in the milliseconds
     /// in which a step can go wrong.
     Crowd,
-    /// As many operations as the lane's share of the machine serves.
+    /// The highest rate that the database serves with the lane's share of the CPUs.
     Heavy,
 }
 

@@ -86,13 +86,13 @@ pub struct Swarm {
     pub decks: BTreeMap<&'static str, Vec<FaultSpec>>,
     /// The cards that the episodes so far have played.
     pub positions: Positions,
-    /// The CPU time that they have had.
+    /// The CPU time of the episodes so far.
     pub shares: Shares,
-    /// What they have measured.
+    /// The times and the capacity of the database, as those episodes have measured them.
     pub profile: Profile,
-    /// What their old data has cost.
+    /// The measured speed of loading old data, and the copy that later episodes can reuse.
     pub old_data: OldData,
-    /// What they leave for the next episode.
+    /// The state that earlier episodes pass to the next episode.
     pub earlier: Earlier,
 }
 

@@ -13,7 +13,7 @@ pub struct DeckName {
     pub deck: String,
 }
 
-/// What an episode has played of its deck, and what that has cost.
+/// The cards that an episode has played, and the CPU time of that episode.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Dealt {
     /// The deck.

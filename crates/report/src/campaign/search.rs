@@ -1,4 +1,4 @@
-//! What a swarm has searched: the cost and the findings of each deck, and the cards that it has reached or not.
+//! Summarizes a swarm's search: the CPU time and the findings of each deck, and which cards the swarm has reached.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -30,7 +30,7 @@ pub struct Search<'a> {
     pub situations: Situations,
 }
 
-/// What the episodes of one deck have done.
+/// The totals of the episodes of one deck.
 #[derive(Default, Serialize)]
 pub struct Deck<'a> {
     #[serde(flatten)]

@@ -77,7 +77,7 @@ fn is_action(fault: &Injection) -> bool {
     faults::find(&fault.fault).is_none()
 }
 
-/// What happened when in a run.
+/// The timeline of a run's operations, leaders and faults.
 struct Course<'a> {
     history: &'a History,
     samples: Samples<'a>,

@@ -48,7 +48,8 @@ pub const SEQUENCE: Fault = Fault {
         Setting::new(SITUATION, Kind::Text, "").about(
             "what the grid's fault meets: quiet, write, election, catch-up, members or an action",
         ),
-        Setting::new(VICTIM, Kind::Words(Victim::WORDS), "").about("whom the grid's fault hits"),
+        Setting::new(VICTIM, Kind::Words(Victim::WORDS), "")
+            .about("the node that the grid's fault hits"),
         Setting::new(MEANS, Kind::Words(Blow::WORDS), "").about("the grid's fault"),
         Setting::new("crashes", Kind::Words(Crashes::WORDS), "yes")
             .about("whether generated steps may crash nodes"),

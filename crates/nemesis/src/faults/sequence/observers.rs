@@ -1,4 +1,4 @@
-//! What a sequence asks of the [observers](workloads::observers).
+//! Prepares the [observers](workloads::observers) for a sequence, and tells them which nodes are silent.
 
 use std::time::Instant;
 
