@@ -10,7 +10,7 @@ use crate::moments::Came;
 use crate::{Nemesis, sleep};
 
 /// Share of a run that its last phase takes, if other faults come before.
-pub const SHARE: f64 = 0.3;
+pub(super) const SHARE: f64 = 0.3;
 
 /// Pause after a fault that could not act. The cluster may need time, or its operator.
 const AGAIN: Duration = Duration::from_millis(200);

@@ -27,8 +27,6 @@ use service::{CYCLES, Core, fail_handover, let_all_catch_up};
 use stdx::word::Word;
 use trouble::{Outside, Trouble};
 
-pub use service::core_time;
-
 /// The fault `healthy-core`.
 pub const HEALTHY_CORE: Fault = Fault {
     facts: &facts::HEALTHY_CORE,

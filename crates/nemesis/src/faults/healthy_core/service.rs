@@ -21,7 +21,7 @@ const MOST_DEPOSITIONS: u32 = 8;
 const TRIES: u32 = 4;
 
 /// Returns the time for which one core must serve.
-pub fn core_time(failover: Duration) -> Duration {
+fn core_time(failover: Duration) -> Duration {
     (failover * FAILOVERS)
         .min(LONG)
         .max(failover * FEWEST_FAILOVERS)
