@@ -18,6 +18,7 @@ use smol_str::SmolStr;
 use crate::allowances::{Allowances, When};
 use crate::generator::{Context, Generator, Next, Open, Request};
 use crate::lane::Lane;
+use crate::native_lock::NativeLock;
 use crate::op::{Act, ConditionalTxn, Op};
 use crate::translate::{only, undecided};
 use crate::{Load, Terms, WORKLOADS, Workload};
@@ -86,7 +87,12 @@ fn all() -> impl Iterator<Item = &'static dyn Workload> {
     all.filter(|part| part.name() != Mix.name() && part.invalid_is_right().is_none())
 }
 
-fn prefix(part: &dyn Workload) -> String {
+/// Returns all workloads whose operations a mix can have. Only an observer of sequences takes the database's own locks.
+fn judged() -> impl Iterator<Item = &'static dyn Workload> {
+    all().chain([&NativeLock as &dyn Workload])
+}
+
+pub(crate) fn prefix(part: &dyn Workload) -> String {
     format!("{}-", part.name())
 }
 
@@ -325,7 +331,7 @@ fn key(history: &History, operation: &Operation) -> Option<SmolStr> {
 /// Returns the name of the part to which an operation of a mix belongs. `None` if it belongs to no part.
 pub fn part_name(history: &History, operation: &Operation) -> Option<&'static str> {
     let key = key(history, operation)?;
-    let mut names = all().map(|part| part.name());
+    let mut names = judged().map(|part| part.name());
     names.find(|name| {
         key.strip_prefix(name)
             .is_some_and(|rest| rest.starts_with('-'))
@@ -334,7 +340,7 @@ pub fn part_name(history: &History, operation: &Operation) -> Option<&'static st
 
 /// Returns the history of each part that has operations. All events keep their positions.
 fn split(history: &History) -> Vec<(&'static dyn Workload, Result<History, String>)> {
-    let parts: Vec<&dyn Workload> = all().collect();
+    let parts: Vec<&dyn Workload> = judged().collect();
     let prefixes: Vec<String> = parts.iter().map(|part| prefix(*part)).collect();
 
     let owners = Vec::from_iter(history.operations().iter().map(|operation| {

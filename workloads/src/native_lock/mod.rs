@@ -21,7 +21,7 @@ use crate::{Load, Terms, Workload};
 pub use check::{EXPIRED_HOLDER, OLD_TOKEN, TWO_HOLDERS};
 
 /// Time to live of a lock. etcd grants no less with its default settings.
-const TTL_MS: u64 = 2000;
+pub(crate) const TTL_MS: u64 = 2000;
 /// Most locks. With more, clients would seldom compete.
 const LOCKS: usize = 3;
 /// Share of the holders that keep their lock beyond its time to live. The others let it change hands often.
@@ -68,7 +68,7 @@ impl LockAct {
     }
 }
 
-const ACQUIRE: LockAct = LockAct::Acquire { ttl_ms: TTL_MS };
+pub(crate) const ACQUIRE: LockAct = LockAct::Acquire { ttl_ms: TTL_MS };
 
 /// Workload in which a lock may have only one holder at a time, and its fencing tokens must grow.
 pub struct NativeLock;

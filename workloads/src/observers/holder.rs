@@ -5,15 +5,12 @@ use std::time::Duration;
 use checker::{Event, Kind};
 use smol_str::{SmolStr, format_smolstr};
 
-use super::VALUES_ABOVE;
+use super::{RENEWALS, VALUES_ABOVE};
 use crate::lease;
 use crate::op::{LeaseAct, NO_LEASE, Op};
 
 /// Time to live that a holder asks for. It is short, so that many faults outlast it.
 const TTL_MS: u64 = 1000;
-
-/// Number of renewals within one time to live.
-const RENEWALS: u32 = 3;
 
 /// Time after which a holder repeats a request that has failed.
 const RETRY: Duration = Duration::from_millis(100);

@@ -6,10 +6,14 @@
 //! | a holder | renews a lease |
 //! | some readers | ask for the newest write of a sequence, while that node is paused or cut off |
 //!
+//! In a mix, one further observer renews a lock, if the database has locks of its own.
+//!
 //! A write often frees a stuck node. So on a quiet cluster, observers write only before the first step of a sequence.
-//! Their keys belong to the workloads `watch` and `lease` and to the lasting writes, whose checks judge the answers.
+//! Their keys belong to the workloads `watch`, `lease` and `native-lock` and to the lasting writes, whose checks judge the
+//! answers.
 
 mod holder;
+mod locker;
 #[cfg(test)]
 mod tests;
 
@@ -20,10 +24,12 @@ use smol_str::{SmolStr, format_smolstr};
 
 use crate::generator::{Open, Request};
 use crate::lease::Lease;
+use crate::native_lock::NativeLock;
 use crate::op::{Act, ConditionalTxn, Op, Transaction};
 use crate::watch::{self, Watch};
 use crate::{Load, Workload, lasting, mix};
 use holder::Holder;
+use locker::Locker;
 
 /// Values are between those of lasting writes and those of ordered writes.
 const VALUES_ABOVE: i64 = 1_800_000_000;
@@ -34,16 +40,18 @@ const PAUSE: Duration = Duration::from_millis(300);
 /// Most reads that are open at a silent node. Together they cover the usual time limit of an operation.
 const READERS: usize = 3;
 
-/// Whether observers hold leases during a sequence.
+/// Number of renewals within one time to live.
+const RENEWALS: u32 = 3;
+
+/// Whether observers hold leases and a lock during a sequence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Leases {
     /// They do.
     #[default]
     Always,
-    /// They do unless the database writes each renewal to its log.
+    /// They do unless the database writes each renewal to its log. Otherwise they give up their leases and their lock
+    /// before the first step, because an expiry would be a write.
     UnlessLogged,
-    /// They revoke their leases before the first step, because an expiry would be a write.
-    Never,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -60,6 +68,7 @@ enum Observer {
     /// Changes a watched key before each sequence.
     Writer,
     Holder(Holder),
+    Locker(Locker),
     Reader(u16),
 }
 
@@ -100,6 +109,8 @@ pub struct Observers {
     period: Period,
     leases: Leases,
     are_renewals_logged: bool,
+    /// True while a step counts messages.
+    are_renewals_suspended: bool,
     /// Beginning of the watched keys.
     watched: SmolStr,
     /// True until the writer's change for the present sequence has ended.
@@ -113,7 +124,7 @@ pub struct Observers {
 }
 
 impl Observers {
-    /// Returns the watchers and holders that the checks of a workload can judge.
+    /// Returns the observers that the checks of a workload can judge.
     pub fn of(workload: &dyn Workload, load: &Load) -> Observers {
         let mut observers = Observers::default();
 
@@ -132,6 +143,10 @@ impl Observers {
         if let Some(prefix) = mix::prefix_in(workload, &Lease, load) {
             let holders = (1..=load.nodes).map(|node| Holder::new(&prefix, node, load.nodes));
             observers.all.extend(holders.map(Observer::Holder));
+        }
+        if workload.name() == mix::NAME && NativeLock.verbs().iter().all(|verb| load.speaks(verb)) {
+            let locker = Locker::new(&mix::prefix(&NativeLock), load.nodes);
+            observers.all.push(Observer::Locker(locker));
         }
         observers
     }
@@ -153,9 +168,12 @@ impl Observers {
         self.leases = leases;
         self.is_change_due = true;
 
+        let wants_leases = self.wants_leases();
         for observer in &mut self.all {
-            if let Observer::Holder(holder) = observer {
-                holder.prepare();
+            match observer {
+                Observer::Holder(holder) => holder.prepare(),
+                Observer::Locker(locker) => locker.prepare(wants_leases),
+                Observer::Watcher(_) | Observer::Writer | Observer::Reader(_) => {}
             }
         }
     }
@@ -165,6 +183,7 @@ impl Observers {
         self.all.iter().all(|observer| match observer {
             Observer::Writer => !self.is_change_due,
             Observer::Holder(holder) => holder.is_ready(self.wants_leases()),
+            Observer::Locker(locker) => locker.is_ready(),
             Observer::Watcher(_) | Observer::Reader(_) => true,
         })
     }
@@ -172,6 +191,11 @@ impl Observers {
     /// Ends the preparation.
     pub fn begin_steps(&mut self) {
         self.period = Period::Steps;
+    }
+
+    /// Suspends or resumes the renewals, which are messages too.
+    pub fn suspend_renewals(&mut self, are_suspended: bool) {
+        self.are_renewals_suspended = are_suspended;
     }
 
     /// Names the nodes that get reads from now on.
@@ -182,15 +206,12 @@ impl Observers {
     /// Stops all requests that could free a stuck node. Call it before the last heal of a sequence.
     pub fn end_steps(&mut self) {
         self.period = Period::OutsideSequence;
+        self.are_renewals_suspended = false;
         self.silent.clear();
     }
 
     fn wants_leases(&self) -> bool {
-        match self.leases {
-            Leases::Always => true,
-            Leases::UnlessLogged => !self.are_renewals_logged,
-            Leases::Never => false,
-        }
+        self.leases == Leases::Always || !self.are_renewals_logged
     }
 
     /// Returns true once each watch has had the time to open, so that it gets a change as news and not as history.
@@ -205,7 +226,14 @@ impl Observers {
     pub fn next(&mut self, number: usize, now: Duration, is_quiet: bool) -> Option<Request> {
         let is_preparing = self.period == Period::Preparation;
         let may_write = is_preparing || !is_quiet;
-        let may_renew = may_write || self.period == Period::Steps || !self.are_renewals_logged;
+        let may_renew = !self.are_renewals_suspended
+            && (may_write || self.period == Period::Steps || !self.are_renewals_logged);
+
+        if let Observer::Locker(locker) = self.all.get_mut(number)? {
+            let request = may_renew.then(|| locker.next(now, may_write))??;
+            self.open.ask(number);
+            return Some(request);
+        }
 
         let (op, node) = match self.all.get(number)? {
             Observer::Watcher(watcher) if now >= watcher.due => {
@@ -216,9 +244,10 @@ impl Observers {
             Observer::Writer if is_preparing && self.is_change_due && self.have_watches_begun() => {
                 (self.change(), 1)
             }
-            Observer::Holder(holder) if self.wants_leases() && may_renew => {
-                (holder.hold(now, may_write)?, holder.node)
-            }
+            Observer::Holder(holder) if self.wants_leases() => (
+                holder.hold(now, may_write).filter(|_| may_renew)?,
+                holder.node,
+            ),
             Observer::Holder(holder) if may_write => (holder.revoke()?, holder.node),
             &Observer::Reader(node) => (self.read(node, now)?, node),
             _ => return None,
@@ -271,6 +300,7 @@ impl Observers {
                 let is_silent = |node| self.silent.iter().any(|(silent, _)| *silent == node);
                 holder.record(event, is_silent);
             }
+            Some(Observer::Locker(locker)) => locker.record(event),
             Some(Observer::Reader(_)) | None => {}
         }
     }

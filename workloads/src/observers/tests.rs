@@ -17,18 +17,20 @@ struct Run {
     now: Duration,
     logs_renewals: bool,
     has_lost_leases: bool,
+    is_locked: bool,
 }
 
-fn load() -> Load {
+fn load(without: &[&str]) -> Load {
+    let verbs = crate::VERBS.iter().filter(|verb| !without.contains(verb));
     Load {
-        verbs: crate::VERBS.map(String::from).to_vec(),
+        verbs: verbs.map(ToString::to_string).collect(),
         ..Load::SAMPLE
     }
 }
 
 impl Run {
     fn new(logs_renewals: bool) -> Run {
-        let mut observers = Observers::of(&mix::Mix, &load());
+        let mut observers = Observers::of(&mix::Mix, &load(&["acquire"]));
         observers.add_readers(3);
 
         Run {
@@ -36,6 +38,7 @@ impl Run {
             now: Duration::ZERO,
             logs_renewals,
             has_lost_leases: false,
+            is_locked: false,
         }
     }
 
@@ -56,6 +59,11 @@ impl Run {
                 event.value = json!(["7", 1000]);
                 event.entry = self.logs_renewals.then(|| "5@1".into());
             }
+            "acquire" if self.is_locked => {
+                event.kind = Kind::Fail;
+                event.error = Some(checker::history::MISMATCH.into());
+            }
+            "acquire" | "release" => self.is_locked = op.f() == "acquire",
             "read" => event.value = json!(1),
             _ => {}
         }
@@ -114,8 +122,42 @@ fn a_quiet_cluster_gets_writes_only_before_a_sequence() {
     assert_eq!(run.verbs(), "watch");
 
     assert_eq!(run.begin(Leases::Always), first);
-    assert_eq!(run.begin(Leases::Never), "revoke txn watch");
+    run.observers.suspend_renewals(true);
     assert_eq!(run.verbs(), "watch");
+    run.observers.end_steps();
+    assert_eq!(run.verbs(), "keep-alive watch");
+}
+
+#[test]
+fn a_rival_asks_for_the_lock_before_its_holder_releases_it() {
+    let mut run = Run::new(false);
+    run.observers = Observers::of(&mix::Mix, &load(&[]));
+    let lock_requests = |run: &mut Run| {
+        let mut requests = run.requests();
+        requests.retain(|request| matches!(request.op, Op::Lock { .. }));
+        let mut words = Vec::from_iter(
+            requests
+                .iter()
+                .map(|request| format!("{} {}", request.op.f(), request.node.unwrap())),
+        );
+        words.dedup();
+        words.join(", ")
+    };
+    assert_eq!(lock_requests(&mut run), "");
+
+    for expected in [
+        "acquire 2, renew 2",
+        "acquire 3, release 2, acquire 3, renew 3",
+    ] {
+        run.observers.prepare(Leases::Always);
+        assert_eq!(lock_requests(&mut run), expected);
+        assert!(run.observers.are_ready());
+    }
+
+    run.observers.begin_steps();
+    assert_eq!(lock_requests(&mut run), "renew 3");
+    run.observers.suspend_renewals(true);
+    assert_eq!(lock_requests(&mut run), "");
 }
 
 #[test]
@@ -133,7 +175,7 @@ fn renewals_that_enter_the_log_count_as_writes() {
 #[test]
 fn only_a_silent_node_gets_reads_and_only_until_the_last_heal() {
     let mut run = Run::new(false);
-    run.observers = Observers::of(&Register, &load());
+    run.observers = Observers::of(&Register, &load(&[]));
     run.observers.add_readers(3);
 
     let key = SmolStr::from("lasting-s1");
