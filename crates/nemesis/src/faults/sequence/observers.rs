@@ -31,23 +31,28 @@ impl Player<'_> {
         serving.observers().begin_steps();
     }
 
-    /// Lets the observers read at those of these nodes that reach no majority, unless the sequence counts messages.
-    pub(super) fn observe_silent(&self, running: &[NodeId]) {
+    /// Lets the observers read at the running nodes that reach no majority, unless a later step counts messages. A node
+    /// repeats its messages for a waiting read, so those could not be suspended.
+    pub(super) fn observe_silent(&self) {
         if self.watch.is_none() {
-            let silent = running.iter().filter(|node| self.cast.is_hindered(**node));
+            let mut silent = self.running_with_clients();
+            silent.retain(|node| self.cast.is_hindered(*node));
             let mut observers = self.stage.cluster.serving().observers();
-            observers.set_silent(silent.map(|node| node.0));
+            observers.set_silent(silent.iter().map(|node| node.0));
         }
+    }
+
+    /// Suspends or resumes the renewals of the observers, which a step would count as messages.
+    pub(super) fn suspend_renewals(&self, are_suspended: bool) {
+        let mut observers = self.stage.cluster.serving().observers();
+        observers.suspend_renewals(are_suspended);
     }
 }
 
 /// The choice depends only on the steps, so that a replay makes the same choice.
 fn leases_for(steps: &[Step]) -> Leases {
-    if steps.iter().any(Step::waits_for_message) {
-        // Renewals are messages.
-        Leases::Never
-    } else if steps.iter().any(waits_for_time) {
-        // Only such a sequence is sure to outlast a lease, which is worth the writes.
+    // Only a sequence that waits for some time is sure to outlast a lease, which is worth the writes of logged renewals.
+    if steps.iter().any(waits_for_time) && !steps.iter().any(Step::waits_for_message) {
         Leases::Always
     } else {
         Leases::UnlessLogged

@@ -186,8 +186,10 @@ impl<'a> Player<'a> {
     async fn take_steps(&mut self, steps: &'a [Step]) -> Result<(), String> {
         if steps.iter().any(Step::waits_for_message) {
             let links = &self.stage.props.links.0;
+            self.suspend_renewals(true);
             self.watch = Some(self.stage.cluster.links().watch_messages(links));
             tokio::time::sleep(self.stage.unit.mul_f64(BASELINE)).await;
+            self.suspend_renewals(false);
         }
 
         for (position, step) in steps.iter().enumerate() {
@@ -209,6 +211,11 @@ impl<'a> Player<'a> {
                 .await?;
             lock(self.played).cast.clone_from(&self.cast.letters);
             lock(self.played).taken = position + 1;
+
+            if self.watch.is_some() && !steps[position..].iter().any(Step::waits_for_message) {
+                self.watch = None;
+                self.observe_silent();
+            }
 
             // A further step could free the stuck node before Ordeal has collected the evidence.
             if self.has_failed_to_recover() {
@@ -312,6 +319,7 @@ impl<'a> Player<'a> {
                 });
             }
         }
+        self.suspend_renewals(true);
         watch.release();
         watch.stop_at(*number, &links);
     }
@@ -559,16 +567,21 @@ impl<'a> Player<'a> {
             cluster.serving().stepped();
         }
 
+        self.observe_silent();
+        let deadline = Instant::now() + self.briefly();
+        let nodes = self.running_with_clients();
+        self.clients.read_newest(&nodes, deadline).await;
+        self.refresh_statuses().await;
+    }
+
+    pub(super) fn running_with_clients(&self) -> Vec<NodeId> {
+        let cluster = self.stage.cluster;
         let mut nodes = self.stage.nodes.clone();
         nodes.retain(|node| {
             cluster.addresses().layout().service_of(*node).has_clients
                 && cluster.processes().is_running(*node)
         });
-
-        self.observe_silent(&nodes);
-        let deadline = Instant::now() + self.briefly();
-        self.clients.read_newest(&nodes, deadline).await;
-        self.refresh_statuses().await;
+        nodes
     }
 
     /// Waits briefly for a new status of each node that is up. Most steps are shorter than the time between two regular

@@ -222,6 +222,7 @@ impl Player<'_> {
 
         let link = tokio::time::timeout_at(deadline.into(), watch.stopped()).await;
         let counted = watch.counted();
+        self.suspend_renewals(false);
         lock(self.played).messages = Some(counted);
 
         if let Ok(link) = &link {
