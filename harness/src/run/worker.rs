@@ -15,7 +15,7 @@ use crate::run::readers::{Purpose, Readers};
 use cluster::Cluster;
 use cluster::deployment::{Client, Error, Pinning};
 use records::node::NodeId;
-use verdict::metrics::operations::KEEP_ALIVE;
+use verdict::metrics::operations::is_renewal;
 
 /// Factor for the timeout of a final read. No fault needs a quick answer then, and a database may be busy catching up.
 pub(super) const FINAL_PATIENCE: u32 = 5;
@@ -128,10 +128,11 @@ pub async fn run(
         if let Some((recording, operation)) = &recorded {
             recording.replied(operation, ending.kind == Kind::Ok);
         }
+        let is_write = job.op.may_change() && !is_renewal(job.op.f());
         if ending.kind == Kind::Ok {
             cluster.serving().succeed();
             ending.revision = client.revision();
-            if let Some(node) = node.filter(|_| job.op.may_change()) {
+            if let Some(node) = node.filter(|_| is_write) {
                 cluster.serving().wrote(node, asked);
             }
         }
@@ -143,7 +144,6 @@ pub async fn run(
             cluster.serving().client_failed(error);
         }
         let is_served = ending.kind == Kind::Ok || ending.error.as_deref() == Some(MISMATCH);
-        let is_write = job.op.may_change() && job.op.f() != KEEP_ALIVE;
         (cluster.serving()).ended(is_write, node.filter(|_| is_served && !is_watch), asked);
 
         if !job.is_final && cluster.serving().is_undisturbed(asked) {

@@ -11,8 +11,13 @@ use crate::metrics::names::Names;
 use records::run::calls;
 use records::run::history::{END_OF_LOAD, OPEN_LOOP};
 
-/// Verb that renews a lease. A leader may do that by itself.
+/// Verb that renews a lease.
 pub const KEEP_ALIVE: &str = "keep-alive";
+
+/// Returns true if a verb renews a lease or a lock. A leader may do that without a quorum.
+pub fn is_renewal(verb: &str) -> bool {
+    [KEEP_ALIVE, "renew"].contains(&verb)
+}
 
 /// Steps of transactions that change something.
 const WRITING_STEPS: [&str; 6] = ["append", "w", "put", "delete", "attach", "revoke"];

@@ -211,7 +211,7 @@ impl Course<'_> {
         let all = self.samples.with_operations(from_ns, to_ns);
         all.filter_map(|(sample, operation)| {
             let verb = self.history.verb(operation).as_str();
-            let writes = verb != KEEP_ALIVE
+            let writes = !operations::is_renewal(verb)
                 && !calls::is_call(verb)
                 && !operations::only_reads(verb, || self.history.argument(operation).to_value());
             (sample.answer == Answer::Ok && writes).then_some(sample)

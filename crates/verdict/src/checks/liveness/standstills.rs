@@ -19,7 +19,7 @@ use std::ops::Range;
 use checker::Operation;
 
 use super::{Evidence, Found, although, doubts, from_to, seconds};
-use crate::metrics::operations::{KEEP_ALIVE, Sample, only_reads};
+use crate::metrics::operations::{Sample, is_renewal, only_reads};
 use records::faults::half_working::{self, HalfWorking};
 use records::result::excuse::Excuse;
 use records::result::liveness::Rule;
@@ -202,7 +202,7 @@ pub(super) fn is_write(evidence: &Evidence<'_>, operation: &Operation) -> bool {
     let history = &evidence.run.history;
     let verb = history.verb(operation);
 
-    verb != KEEP_ALIVE && !only_reads(verb, || history.argument(operation).to_value())
+    !is_renewal(verb) && !only_reads(verb, || history.argument(operation).to_value())
 }
 
 pub(super) fn node_of<'e>(evidence: &'e Evidence<'_>, sample: &Sample) -> &'e str {
