@@ -84,6 +84,7 @@ pub struct Nemesis {
     leader_aware: bool,
     /// Whether faults also aim at important followers, and at the moments after elections.
     is_aimed: bool,
+    cadence: Cadence,
     /// Whether the faults follow a schedule, which has no limit on nodes that are down.
     is_scheduled: bool,
     kill_is_power_loss: bool,
@@ -129,6 +130,7 @@ impl Nemesis {
         Nemesis {
             leader_aware: plan.is_fast(),
             is_aimed: plan.is_aimed(),
+            cadence: plan.stimulus.cadence,
             kill_is_power_loss: plan.crash_model() == CrashModel::PowerLoss,
             is_scheduled: !plan.stimulus.schedule.is_empty(),
             limits: plan.limits(),
@@ -544,7 +546,7 @@ impl Nemesis {
                 cluster.cores().set_impaired(id, *node, kind, true);
             }
         }
-        let latest = until + lasts * u32::from(settings.fault.comes_last);
+        let latest = until + lasts * u32::from(self.plays_to_end(settings));
         let over = Box::pin(async {
             tokio::select! {
                 _ = sleep(lasts, latest, stop) => {}
@@ -576,6 +578,12 @@ impl Nemesis {
         let had_effect = self.close(injection);
         self.revive(id, &may_end).await;
         had_effect
+    }
+
+    /// Returns true if the end of the run's time does not cut this fault off. The hard case of a scenario comes last, so a
+    /// short episode would otherwise waste much of its time.
+    fn plays_to_end(&self, settings: &Settings) -> bool {
+        settings.fault.comes_last || self.cadence == Cadence::Deck && settings.fault.is_scenario
     }
 
     /// Records the end of a fault. Returns whether it had an effect.

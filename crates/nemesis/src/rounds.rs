@@ -67,9 +67,8 @@ impl Nemesis {
                 break;
             };
 
-            // A scenario counts its effect at its first step, but the end of the run may cut it off before its hard case.
-            let is_over = Instant::now() >= until || *stop.borrow();
-            let is_cut_off = card.fault.is_scenario && !card.fault.comes_last && is_over;
+            // A scenario counts its effect at its first step, but a stop may cut it off before its hard case.
+            let is_cut_off = card.fault.is_scenario && *stop.borrow();
             let is_left_out = !had_effect && Instant::now() + self.limits.failover() >= until;
             if !is_cut_off && !is_left_out {
                 self.note_turn(spec, had_effect);

@@ -204,63 +204,49 @@ impl Clients {
 
     /// Lets the load go on until a time. Returns when no operation is open.
     pub(in crate::run) async fn run_load(&self, until: Instant, pace: Pace) {
-        self.run_load_unless(until, pace, self.stopped.clone())
+        let _ = self
+            .start_load(Some(until), pace, self.stopped.clone())
             .await;
     }
 
-    /// Does the same, but ends as soon as `stopped` is true. A later phase can go on with the load.
-    pub(in crate::run) async fn run_load_unless(
+    /// Lets the load go on for as long as `work` takes. Returns when no operation is open.
+    pub(in crate::run) async fn run_load_during(&self, pace: Pace, work: impl Future<Output = ()>) {
+        let (over, is_over) = watch::channel(false);
+        let is_finished = self.start_load(None, pace, is_over);
+
+        work.await;
+        over.send_replace(true);
+        let _ = is_finished.await;
+    }
+
+    /// Begins a phase of the load, if a load is set. The returned channel closes when no operation of the phase is open.
+    fn start_load(
         &self,
-        until: Instant,
+        until: Option<Instant>,
         pace: Pace,
         stopped: watch::Receiver<bool>,
-    ) {
+    ) -> oneshot::Receiver<()> {
+        let (finished, is_finished) = oneshot::channel();
         let Some(load) = self.load.get() else {
-            return;
+            return is_finished;
         };
         let rate = match pace {
             Pace::Unlimited => 0.0,
             Pace::ClosedLoop { rate } | Pace::OpenLoop { rate } => rate,
         };
 
-        let (finished, is_finished) = oneshot::channel();
         let _ = self.phases.send(Phase {
             generator: Box::new(Stoppable {
                 inner: Box::new(Shared(load.clone())),
                 stopped,
             }),
-            until: Some(until),
+            until,
             rate,
             is_open: matches!(pace, Pace::OpenLoop { .. }),
             is_final: false,
             finished,
         });
-        let _ = is_finished.await;
-    }
-
-    /// Lets the load go on at a rate for as long as `work` takes. Returns when no operation is open.
-    pub(in crate::run) async fn run_load_during(&self, rate: f64, work: impl Future<Output = ()>) {
-        let Some(load) = self.load.get() else {
-            return work.await;
-        };
-
-        let (over, is_over) = watch::channel(false);
-        let (finished, is_finished) = oneshot::channel();
-        let _ = self.phases.send(Phase {
-            generator: Box::new(Stoppable {
-                inner: Box::new(Shared(load.clone())),
-                stopped: is_over,
-            }),
-            until: None,
-            rate,
-            is_open: false,
-            is_final: false,
-            finished,
-        });
-
-        work.await;
-        over.send_replace(true);
-        let _ = is_finished.await;
+        is_finished
     }
 
     /// Executes all operations of a generator as final reads, without a rate limit.

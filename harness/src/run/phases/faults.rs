@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use sandbox::links::LinkBackend;
 use tokio::sync::watch;
+use tokio::time::timeout_at;
 use workloads::{Generator, Workload, lasting};
 
 use super::clients::{Clients, Pace};
@@ -165,15 +166,16 @@ impl Faults<'_> {
         let inject = nemesis.clone().run(plan, until, end.subscribe());
         let load_and_faults = async {
             match testbed.workload() {
-                Some(workload) if plan.stimulus.plays_sequences() => {
-                    // A sequence starts the workload only to show an outage. The recovery ends the quiet.
-                    cluster.set_quiet(true);
+                Some(workload) => {
+                    // A sequence starts the workload only when a step says so. The recovery ends the quiet.
+                    if plan.stimulus.plays_sequences() {
+                        cluster.set_quiet(true);
+                    }
                     self.clients.set_load(generator(testbed, workload, nemesis));
-                    self.clients
-                        .run_load_during(plan.stimulus.rate, inject)
-                        .await;
+                    self.run_load(inject, until, &end).await;
+                    self.prolong_load(workload, nemesis, until, &end).await;
                 }
-                _ => drop(tokio::join!(self.run_load(nemesis, until, &end), inject)),
+                None => drop(tokio::join!(self.wait_without_load(nemesis, until), inject)),
             }
             self.run_quiet_tail(nemesis).await;
         };
@@ -224,32 +226,60 @@ impl Faults<'_> {
         }
     }
 
-    async fn run_load(&self, nemesis: &Arc<Nemesis>, until: Instant, end: &watch::Sender<bool>) {
-        let testbed = self.phases.testbed;
-        let Testbed { plan, cluster, .. } = testbed;
-        let upgraded_by = until + cluster.profile().recovers_within;
-        let awaits_upgrade = || nemesis.is_upgrading() && Instant::now() < upgraded_by;
+    /// Lets the clients work for as long as the faults last, which may be beyond `until`, and a little longer.
+    async fn run_load(
+        &self,
+        inject: impl Future<Output = ()>,
+        until: Instant,
+        end: &watch::Sender<bool>,
+    ) {
+        let stimulus = &self.phases.testbed.plan.stimulus;
+        let rate = stimulus.rate;
+        if stimulus.plays_sequences() {
+            let pace = Pace::ClosedLoop { rate };
+            return self.clients.run_load_during(pace, inject).await;
+        }
 
-        let Some(workload) = testbed.workload() else {
-            let mut stopped = testbed.stop.sender.subscribe();
-            let stop = stopped.wait_for(|is_stopped| *is_stopped);
-            let _ = tokio::time::timeout_at(until.into(), stop).await;
-            while awaits_upgrade() {
-                tokio::time::sleep(TAIL / 10).await;
-            }
-            return;
-        };
-        self.clients.set_load(generator(testbed, workload, nemesis));
-
-        let rate = plan.stimulus.rate;
-        let pace = if plan.stimulus.load.open_loop {
+        let pace = if stimulus.load.open_loop {
             Pace::OpenLoop { rate }
         } else {
             Pace::ClosedLoop { rate }
         };
-        self.clients
-            .run_load_unless(until + TAIL, pace, end.subscribe())
-            .await;
+        let faults_and_tail = async {
+            inject.await;
+            let mut ended = end.subscribe();
+            let tail_end = (until + TAIL).max(Instant::now());
+            let _ = timeout_at(tail_end.into(), ended.wait_for(|has_ended| *has_ended)).await;
+        };
+        self.clients.run_load_during(pace, faults_and_tail).await;
+    }
+
+    /// Returns true while an upgrade is unfinished, and still has time.
+    fn awaits_upgrade(&self, nemesis: &Nemesis, until: Instant) -> bool {
+        let recovers_within = self.phases.testbed.cluster.profile().recovers_within;
+        nemesis.is_upgrading() && Instant::now() < until + recovers_within
+    }
+
+    async fn wait_without_load(&self, nemesis: &Nemesis, until: Instant) {
+        let mut stopped = self.phases.testbed.stop.sender.subscribe();
+        let _ = timeout_at(until.into(), stopped.wait_for(|is_stopped| *is_stopped)).await;
+        while self.awaits_upgrade(nemesis, until) {
+            tokio::time::sleep(TAIL / 10).await;
+        }
+    }
+
+    /// Lets the clients go on while an upgrade or a verdict needs them.
+    async fn prolong_load(
+        &self,
+        workload: &dyn Workload,
+        nemesis: &Nemesis,
+        until: Instant,
+        end: &watch::Sender<bool>,
+    ) {
+        let Testbed { plan, cluster, .. } = self.phases.testbed;
+        if plan.stimulus.plays_sequences() {
+            return;
+        }
 
         // Some more seconds cost less than an episode without a verdict. A fifth of the work must be done by now.
         let latest = until + (2 * plan.stimulus.time).min(LONGEST_TAIL);
@@ -261,8 +291,9 @@ impl Faults<'_> {
         };
         while self.clients.has_load()
             && !*end.borrow()
-            && (cluster.serving().is_awaited() || awaits_upgrade() || needs_a_little_more())
+            && (self.awaits_upgrade(nemesis, until) || needs_a_little_more())
         {
+            let rate = plan.stimulus.rate;
             let end = Instant::now() + TAIL;
             self.clients.run_load(end, Pace::ClosedLoop { rate }).await;
         }
