@@ -13,9 +13,7 @@ use std::path::Path;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-use sandbox::disk::{
-    Disk, DiskHandle, DiskModel, Loss, Lost, Rule, StepKind, Syncs, Trouble, pattern,
-};
+use sandbox::disk::{Disk, DiskHandle, DiskModel, Loss, Lost, Rule, Syncs, Trouble, pattern};
 use sandbox::isolation;
 use sandbox::shim::Shim;
 
@@ -153,11 +151,6 @@ impl Disks {
     /// Lets all disks sort the steps of their nodes into kinds.
     pub fn learn_steps(&self) {
         self.of.values().for_each(Disk::learn_steps);
-    }
-
-    /// Returns these kinds. One may come several times.
-    pub(crate) fn step_kinds(&self) -> impl Iterator<Item = StepKind> {
-        self.of.values().flat_map(Disk::step_kinds)
     }
 
     /// Keeps what the nodes have before their first start, for faults that replace a disk.

@@ -1,4 +1,4 @@
-//! What the nodes of any database show: new kinds of log lines and of disk steps, and how long they need.
+//! What the nodes of any database show: new kinds of log lines, the faults that they have met, and how long they need.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -175,11 +175,6 @@ impl Cluster {
     /// Returns what the nodes have shown in this run.
     pub fn seen(&self) -> Seen {
         let mut seen = lock(&self.behaviour.seen).clone();
-        seen.kinds.steps = self
-            .disks
-            .step_kinds()
-            .map(|kind| kind.to_string())
-            .collect();
         seen.reading_s = self.reading_time().as_secs_f64();
         seen
     }

@@ -18,9 +18,7 @@ pub const MOST_SEQUENCES: usize = 50_000;
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Kinds {
-    /// Steps on their disks, such as `rename meta after write`.
-    pub steps: BTreeSet<String>,
-    /// Number of crashes at each kind of step.
+    /// Number of crashes at each kind of disk step, such as `running: rename meta after write`.
     pub crashes: BTreeMap<String, u32>,
     /// Number of crash states of each kind on which a node or a copy has started.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
@@ -66,7 +64,6 @@ fn is_zero(count: &u32) -> bool {
 impl Kinds {
     /// Adds those of another episode.
     pub fn add(&mut self, other: Kinds) {
-        self.steps.extend(other.steps);
         self.lines.extend(other.lines);
         self.sequences.extend(other.sequences);
         if self.sequences.len() > MOST_SEQUENCES {

@@ -416,15 +416,6 @@ impl Disk {
         lock(&self.files.learned).get_or_insert_default();
     }
 
-    /// Returns the kinds of steps so far.
-    pub fn step_kinds(&self) -> Vec<StepKind> {
-        let learned = lock(&self.files.learned);
-        learned
-            .iter()
-            .flat_map(|all| all.kinds.keys().cloned())
-            .collect()
-    }
-
     /// Sets the trap of `owner`, to which this disk has the `number`. `None` removes it, and a stopped disk goes on.
     pub fn arm(&self, owner: u64, trap: Option<(u16, Arc<Trap>)>) {
         let mut traps = lock(&self.files.traps);
