@@ -138,13 +138,8 @@ impl MemberControl<'_> {
         nodes.iter().copied().filter(leads).collect()
     }
 
-    /// Returns the nodes that replied within the last second and do not lead, the one with the longest
+    /// Returns those of a group that replied within the last second and do not lead, the one with the longest
     /// log first. Empty if the database does not report the positions of its logs.
-    pub fn followers(self) -> Vec<NodeId> {
-        self.followers_among(&self.led())
-    }
-
-    /// Returns the same for one group.
     pub fn followers_among(self, nodes: &[NodeId]) -> Vec<NodeId> {
         let Some(since) = Instant::now().checked_sub(Duration::from_secs(1)) else {
             return Vec::new();
