@@ -276,25 +276,7 @@ impl Cluster {
         )
     }
 
-    /// Creates another cluster on the links of this one, whose nodes must have ended for good.
-    fn successor(
-        &self,
-        addresses: Arc<RunAddresses>,
-        deployment: Arc<dyn Deployment>,
-        shim: &Path,
-        disks: Disks,
-        observations: Arc<Lines>,
-    ) -> Result<Cluster, Error> {
-        Cluster::on_links(
-            self.links.clone(),
-            addresses,
-            deployment,
-            shim,
-            disks,
-            observations,
-        )
-    }
-
+    /// Creates a cluster on links that have started. The nodes of any earlier cluster on them must have ended for good.
     fn on_links(
         links: Arc<Links>,
         addresses: Arc<RunAddresses>,

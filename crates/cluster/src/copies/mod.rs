@@ -171,7 +171,8 @@ impl Copier<'_> {
         disks: Disks,
     ) -> Result<Cluster, Error> {
         let observations = Lines::create(self.directory().join(records::OBSERVATIONS))?;
-        self.first.successor(
+        Cluster::on_links(
+            self.first.links.clone(),
             addresses,
             deployment,
             self.shim,
