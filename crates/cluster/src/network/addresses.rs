@@ -77,53 +77,30 @@ impl RunAddresses {
     /// # Errors
     /// All of 1000 random subnets are taken.
     pub fn allocate(nodes: u16, folder: &Path, way: LinkBackend) -> Result<RunAddresses, Error> {
-        if way == LinkBackend::Packets {
+        let (subnet, port, marks) = if way == LinkBackend::Packets {
             // The sandbox contains no other run.
-            return Ok(RunAddresses {
-                subnet: [0, 0],
-                way,
-                port: PORTS.start,
-                layout: Layout::single(nodes),
-                folder: folder.to_path_buf(),
-                client_links: false,
-                http_routes: Vec::new(),
-                variables: Variables::default(),
-                prepared: None,
-                temporary: None,
-                origin: None,
-                visible_nodes: folder.join("nodes"),
-                watch_of_tools: Arc::default(),
-                tools: Arc::new(Tools::new(folder)),
-                _marks: Vec::new(),
-            });
-        }
-        for _ in 0..1000 {
-            let subnet = [64 + rand::random::<u8>() % 64, rand::random::<u8>()];
-            let port = rand::rng().random_range(PORTS) / PORTS_OF_A_RUN * PORTS_OF_A_RUN;
-            if let Ok(marks) = reserve(subnet, port) {
-                return Ok(RunAddresses {
-                    subnet,
-                    way,
-                    port,
-                    layout: Layout::single(nodes),
-                    folder: folder.to_path_buf(),
-                    client_links: false,
-                    http_routes: Vec::new(),
-                    variables: Variables::default(),
-                    prepared: None,
-                    temporary: None,
-                    origin: None,
-                    visible_nodes: folder.join("nodes"),
-                    watch_of_tools: Arc::default(),
-                    tools: Arc::new(Tools::new(folder)),
-                    _marks: marks,
-                });
-            }
-        }
-        Err(Error::new(
-            exit::UNAVAILABLE,
-            "no free loopback addresses among 127.64-127.x.y: stop other runs, or check that 127.0.0.0/8 is up",
-        ))
+            ([0, 0], PORTS.start, Vec::new())
+        } else {
+            reserve_any()?
+        };
+
+        Ok(RunAddresses {
+            subnet,
+            way,
+            port,
+            layout: Layout::single(nodes),
+            folder: folder.to_path_buf(),
+            client_links: false,
+            http_routes: Vec::new(),
+            variables: Variables::default(),
+            prepared: None,
+            temporary: None,
+            origin: None,
+            visible_nodes: folder.join("nodes"),
+            watch_of_tools: Arc::default(),
+            tools: Arc::new(Tools::new(folder)),
+            _marks: marks,
+        })
     }
 
     /// Returns the same addresses for a copy in `folder`. No fault reaches its clients.
@@ -400,6 +377,21 @@ impl RunAddresses {
             self.port + 1 + to.0,
         )
     }
+}
+
+/// Reserves a random subnet that is free. Returns the subnet, its first port, and the sockets that mark both as taken.
+fn reserve_any() -> Result<([u8; 2], u16, Vec<TcpListener>), Error> {
+    for _ in 0..1000 {
+        let subnet = [64 + rand::random::<u8>() % 64, rand::random::<u8>()];
+        let port = rand::rng().random_range(PORTS) / PORTS_OF_A_RUN * PORTS_OF_A_RUN;
+        if let Ok(marks) = reserve(subnet, port) {
+            return Ok((subnet, port, marks));
+        }
+    }
+    Err(Error::new(
+        exit::UNAVAILABLE,
+        "no free loopback addresses among 127.64-127.x.y: stop other runs, or check that 127.0.0.0/8 is up",
+    ))
 }
 
 /// Binds all ports of a run at one address. So it also detects a program that listens at one of them on every address.
