@@ -391,6 +391,17 @@ impl<'a> Stage<'a> {
         }
     }
 
+    /// Sets a rule on the links that `is_hit` selects by sender and receiver, and restores all others.
+    pub(super) fn disturb(&self, rule: &Rule, is_hit: impl Fn(NodeId, NodeId) -> bool) {
+        self.wire(|from, to| {
+            if is_hit(from, to) {
+                rule.clone()
+            } else {
+                Rule::Pass
+            }
+        });
+    }
+
     /// Draws how links are cut: messages get lost, connections end, or messages arrive after the heal.
     pub(super) fn draw_cut(&mut self) -> Rule {
         match self.rng.random_range(0..3) {

@@ -127,13 +127,7 @@ pub(super) async fn fail_handover(stage: &mut Stage<'_>) -> bool {
         LinkBackend::Packets => Rule::reset_data(),
         LinkBackend::Proxies | LinkBackend::None => Rule::Drop,
     };
-    stage.wire(|from, _| {
-        if from == successor {
-            mute.clone()
-        } else {
-            Rule::Pass
-        }
-    });
+    stage.disturb(&mute, |from, _| from == successor);
 
     let resume_clients = async {
         tokio::time::sleep(stage.unit / 2).await;

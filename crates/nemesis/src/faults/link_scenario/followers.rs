@@ -44,13 +44,7 @@ pub(super) async fn catch_up(stage: &mut Stage<'_>) -> Result<(), String> {
             return Ok(());
         }
         // A former connection may still hold these entries.
-        stage.wire(|from, to| {
-            if [from, to].contains(&laggard) {
-                Rule::Reset
-            } else {
-                Rule::Pass
-            }
-        });
+        stage.disturb(&Rule::Reset, |from, to| [from, to].contains(&laggard));
         stage.work(0.2..0.6).await;
     }
     let may_lose_power = stage.props.means == CrashModel::PowerLoss
@@ -75,25 +69,12 @@ pub(super) async fn rollback(stage: &mut Stage<'_>) -> Result<(), String> {
     let leader = stage.nodes[0];
     let others = stage.others(leader);
 
-    let cut = stage.one_way_cut();
-    stage.wire(|from, _| {
-        if from == leader {
-            cut.clone()
-        } else {
-            Rule::Pass
-        }
-    });
+    stage.disturb(&stage.one_way_cut(), |from, _| from == leader);
     stage.wait(0.5..0.9).await;
     stage.cluster.set_quiet(true);
 
     // Without a reset, the old writes could still arrive.
-    stage.wire(|from, to| {
-        if [from, to].contains(&leader) {
-            Rule::Reset
-        } else {
-            Rule::Pass
-        }
-    });
+    stage.disturb(&Rule::Reset, |from, to| [from, to].contains(&leader));
     stage
         .until(|| stage.leader_now().is_some_and(|now| now != leader))
         .await;

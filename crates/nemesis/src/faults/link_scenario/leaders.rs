@@ -47,13 +47,7 @@ pub(super) async fn late_messages(stage: &mut Stage<'_>) -> Result<(), String> {
 }
 
 fn hold_only(stage: &Stage<'_>, links: &[(NodeId, NodeId)], hold: &Rule) {
-    stage.wire(|from, to| {
-        if links.contains(&(from, to)) {
-            hold.clone()
-        } else {
-            Rule::Pass
-        }
-    });
+    stage.disturb(hold, |from, to| links.contains(&(from, to)));
 }
 
 /// Random majorities follow each other. Each ends at a random time, right after its election, or after some writes.

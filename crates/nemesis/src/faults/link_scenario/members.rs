@@ -96,13 +96,8 @@ async fn let_a_minority_leave(stage: &mut Stage<'_>) {
 }
 
 fn split(stage: &Stage<'_>, side: &[NodeId]) {
-    stage.wire(|from, to| {
-        if stage.fault.is_with(side, from) == stage.fault.is_with(side, to) {
-            Rule::Pass
-        } else {
-            Rule::Drop
-        }
-    });
+    let is_inside = |node| stage.fault.is_with(side, node);
+    stage.disturb(&Rule::Drop, |from, to| is_inside(from) != is_inside(to));
 }
 
 /// Asks the first node of a side to go on with that side alone.
