@@ -213,6 +213,11 @@ impl ProcessControl<'_> {
         !is_held && member.starting.is_none() && member.is_running()
     }
 
+    /// Returns true if [`Self::is_up`] holds for all these nodes.
+    pub fn are_up(self, nodes: &[NodeId]) -> bool {
+        nodes.iter().all(|node| self.is_up(*node))
+    }
+
     /// Stops nodes that [`Self::kill`] will kill next. A kill takes some milliseconds, in which the other nodes
     /// would go on and sync what they have. In a power loss all stop together.
     pub fn freeze(self, nodes: &[NodeId]) {

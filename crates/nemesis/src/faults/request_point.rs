@@ -151,11 +151,10 @@ impl RequestPoint {
         };
         let layout = cluster.addresses().layout();
         let service = layout.service_of(node);
-        let mut peers = layout.peers_of(node).into_iter();
 
         let may_die = service.gets(FaultClass::Kill)
             && !service.spared
-            && (!self.is_drawn || peers.all(|peer| processes.is_up(peer)));
+            && (!self.is_drawn || processes.are_up(&layout.peers_of(node)));
         if !may_die {
             return false;
         }

@@ -251,8 +251,7 @@ impl<'a> Stage<'a> {
         let cluster = self.cluster;
         self.end_quiet().await?;
 
-        let is_up = |node: &NodeId| cluster.processes().is_up(*node);
-        self.until(|| self.nodes.iter().all(is_up)).await;
+        self.until(|| cluster.processes().are_up(&self.nodes)).await;
         self.serves(&self.nodes).await.then_some(())?;
         self.cast(self.leader_now());
         Some(())

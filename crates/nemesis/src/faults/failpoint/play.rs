@@ -218,13 +218,7 @@ impl Play {
             Phase::Restart => {
                 process_faults::revive(cluster, fault)?;
                 self.follow(cluster)?;
-                until(|| {
-                    fault
-                        .targets
-                        .iter()
-                        .all(|node| cluster.processes().is_up(*node))
-                })
-                .await;
+                until(|| cluster.processes().are_up(&fault.targets)).await;
             }
             Phase::Action => {
                 action::run_once(

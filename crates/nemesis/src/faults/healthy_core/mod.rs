@@ -253,12 +253,7 @@ impl Injector for HealthyCore {
         self.play(&mut stage, &first, handover).await?;
 
         // The second core needs the first nodes, which may have to start again.
-        let are_back = || {
-            first
-                .nodes
-                .iter()
-                .all(|node| cluster.processes().is_up(*node))
-        };
+        let are_back = || cluster.processes().are_up(&first.nodes);
         if self.moves && !cluster.cores().is_judged(began) && stage.until(are_back).await {
             let second = self.choose_outside(&mut stage, Who::Leader, &first.nodes);
             self.play(&mut stage, &second, Handover::No).await?;

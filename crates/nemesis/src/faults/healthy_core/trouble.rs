@@ -259,13 +259,8 @@ impl Outside {
                 stage.kill_at_once(&self.nodes).await?;
                 pause().await;
                 stage.start(&self.nodes)?;
-                stage
-                    .until(|| {
-                        self.nodes
-                            .iter()
-                            .all(|node| cluster.processes().is_up(*node))
-                    })
-                    .await;
+                let are_back = || cluster.processes().are_up(&self.nodes);
+                stage.until(are_back).await;
             } else {
                 self.cut(stage);
                 pause().await;
