@@ -517,14 +517,16 @@ impl ProcessControl<'_> {
         Ok(has_stopped)
     }
 
-    /// Ends the pause of `owner`. The node continues (SIGCONT) if no other owner pauses it.
-    pub fn resume(self, owner: u64, node: NodeId) {
-        let mut member = self.0.member(node);
-        member.trees().for_each(|tree| tree.resume(owner));
-        self.0.record_block(owner, node, None, false);
-        member.paused.remove(&owner);
-        if member.paused.is_empty() {
-            member.goes_on();
+    /// Ends the pauses of `owner` on these nodes. A node continues (SIGCONT) if no other owner pauses it.
+    pub fn resume(self, owner: u64, nodes: &[NodeId]) {
+        for &node in nodes {
+            let mut member = self.0.member(node);
+            member.trees().for_each(|tree| tree.resume(owner));
+            self.0.record_block(owner, node, None, false);
+            member.paused.remove(&owner);
+            if member.paused.is_empty() {
+                member.goes_on();
+            }
         }
     }
 

@@ -50,9 +50,7 @@ impl Injector for Pause {
 
     async fn heal(&self, cluster: &Cluster, fault: &Active, before: (usize, u64)) -> Healed {
         let (stopped, at) = before;
-        for &node in &fault.targets {
-            cluster.processes().resume(fault.id, node);
-        }
+        cluster.processes().resume(fault.id, &fault.targets);
         let seconds = (cluster.now_ns().saturating_sub(at)) as f64 / 1e9;
         Ok((stopped > 0).then(|| {
             format!(

@@ -70,9 +70,7 @@ impl Injector for SlowCpu {
     }
 
     async fn heal(&self, cluster: &Cluster, fault: &Active, before: Tallies) -> Healed {
-        for &node in &fault.targets {
-            cluster.processes().resume(fault.id, node);
-        }
+        cluster.processes().resume(fault.id, &fault.targets);
         let tallies = process_faults::since(cluster, &before);
         let stops: u64 = tallies.iter().map(|tally| tally.stops).sum();
         let longest = tallies.iter().map(|t| t.stopped_ns).max().unwrap_or(0);
@@ -101,9 +99,7 @@ pub(super) async fn slow_down(
         }
         process_faults::pause(stands).await;
 
-        for &node in nodes {
-            cluster.processes().resume(owner, node);
-        }
+        cluster.processes().resume(owner, nodes);
         process_faults::pause(runs.max(Duration::from_millis(1))).await;
     }
 }

@@ -168,9 +168,7 @@ impl Props {
     ) -> Result<Counters, String> {
         let did = self.links.restore(cluster.links(), fault, before);
         process_faults::go_on(cluster, fault, &fault.targets);
-        for &node in &fault.targets {
-            cluster.processes().resume(fault.id, node);
-        }
+        cluster.processes().resume(fault.id, &fault.targets);
         process_faults::revive(cluster, fault).map(|()| did)
     }
 }
@@ -503,9 +501,7 @@ impl<'a> Stage<'a> {
     }
 
     pub(super) fn resume(&self, nodes: &[NodeId]) {
-        for &node in nodes {
-            self.cluster.processes().resume(self.fault.id, node);
-        }
+        self.cluster.processes().resume(self.fault.id, nodes);
         self.step_log().release(Harm::Pause, nodes);
     }
 

@@ -150,7 +150,7 @@ fn one(
         (Way::Kill, false) => cluster.processes().revive(fault.id, node),
         (Way::Stop, true) => cluster.processes().pause(fault.id, node).map(drop),
         (Way::Stop, false) => {
-            cluster.processes().resume(fault.id, node);
+            cluster.processes().resume(fault.id, &[node]);
             Ok(())
         }
         (Way::Cut, _) => {

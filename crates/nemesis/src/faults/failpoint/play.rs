@@ -257,10 +257,7 @@ impl Play {
 
     fn connect(&self, cluster: &Cluster, fault: &Active) {
         self.links().want(cluster.links(), fault, &Rule::Pass);
-        cluster
-            .nodes()
-            .into_iter()
-            .for_each(|node| cluster.processes().resume(fault.id, node));
+        cluster.processes().resume(fault.id, &cluster.nodes());
     }
 
     /// Does what follows the hold, unless that has happened.

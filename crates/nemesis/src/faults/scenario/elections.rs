@@ -115,7 +115,7 @@ pub(super) async fn stale_leader(stage: &Stage<'_>, rng: &mut StdRng) -> Played 
         _ => {}
     }
     stage.works(stage.second()).await?;
-    cluster.processes().resume(stage.fault.id, leader);
+    cluster.processes().resume(stage.fault.id, &[leader]);
     stage.sleep(SOME_WORK).await;
     Ok(())
 }
