@@ -3,6 +3,7 @@
 use sandbox::links::LinkBackend;
 
 use super::prelude::*;
+use super::targets::sorted;
 use cluster::LinkControl;
 use console::counts::counted;
 
@@ -178,10 +179,7 @@ pub(super) fn direction(settings: &Settings) -> Direction {
 
 /// Returns the nodes at which these links begin, sorted.
 pub(super) fn senders(links: &[Link]) -> Vec<NodeId> {
-    let mut senders: Vec<NodeId> = links.iter().map(|(from, _)| *from).collect();
-    senders.sort_unstable();
-    senders.dedup();
-    senders
+    sorted(&Vec::from_iter(links.iter().map(|(from, _)| *from)))
 }
 
 /// Adapts the description of an effect to the type of link. Packet links count packets, while

@@ -2,7 +2,7 @@
 
 use super::link_faults::{Link, effect_on, senders};
 use super::prelude::*;
-use super::targets::important;
+use super::targets::{important, sorted};
 
 use console::counts::counted;
 
@@ -216,12 +216,6 @@ pub(super) fn between(left: &[NodeId], right: &[NodeId]) -> Vec<Link> {
         .collect()
 }
 
-fn sorted(nodes: &[NodeId]) -> Vec<NodeId> {
-    let mut sorted = nodes.to_vec();
-    sorted.sort_unstable();
-    sorted
-}
-
 fn others(victims: &[NodeId], nodes: &[NodeId]) -> Vec<NodeId> {
     sorted(nodes)
         .into_iter()
@@ -344,23 +338,16 @@ fn majorities_ring(nodes: &[NodeId]) -> Planned<Partition> {
 fn one_way(leader: Option<NodeId>, nodes: &[NodeId], rng: &mut StdRng) -> Planned<Partition> {
     let victim = leader.unwrap_or(nodes[0]);
     let rest = others(&[victim], nodes);
-    if rng.random_bool(0.5) {
-        let cut: Vec<Link> = rest.iter().map(|other| (victim, *other)).collect();
-        cutting(
-            Split::OneWay.word(),
-            vec![victim],
-            format!("{victim} could receive from {}, but not send", list(&rest)),
-            &cut,
-        )
+    let is_mute = rng.random_bool(0.5);
+
+    let mut cut = between(&[victim], &rest);
+    cut.retain(|(from, _)| (*from == victim) == is_mute);
+    let description = if is_mute {
+        format!("{victim} could receive from {}, but not send", list(&rest))
     } else {
-        let cut: Vec<Link> = rest.iter().map(|other| (*other, victim)).collect();
-        cutting(
-            Split::OneWay.word(),
-            vec![victim],
-            format!("{victim} could send to {}, but not receive", list(&rest)),
-            &cut,
-        )
-    }
+        format!("{victim} could send to {}, but not receive", list(&rest))
+    };
+    cutting(Split::OneWay.word(), vec![victim], description, &cut)
 }
 
 #[cfg(test)]

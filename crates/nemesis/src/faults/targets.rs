@@ -87,7 +87,7 @@ pub(super) fn victims(
         Some(Value::Roles(roles)) => {
             let named = settings.cast(roles, view);
             if !named.is_empty() {
-                return ("named", sorted(named));
+                return ("named", sorted(&named));
             }
             drawn
         }
@@ -119,7 +119,7 @@ pub(super) fn victims(
     } else {
         shape
     };
-    (shape.word(), sorted(chosen))
+    (shape.word(), sorted(&chosen))
 }
 
 /// Returns why the requested target cannot be determined now, so that the fault hits another node. `None` if it can,
@@ -164,10 +164,12 @@ pub(super) fn important(view: &View, rng: &mut StdRng) -> Option<NodeId> {
     }
 }
 
-fn sorted(mut nodes: Vec<NodeId>) -> Vec<NodeId> {
-    nodes.sort_unstable();
-    nodes.dedup();
-    nodes
+/// Returns the nodes in ascending order, each once.
+pub(super) fn sorted(nodes: &[NodeId]) -> Vec<NodeId> {
+    let mut sorted = nodes.to_vec();
+    sorted.sort_unstable();
+    sorted.dedup();
+    sorted
 }
 
 #[cfg(test)]
@@ -249,7 +251,7 @@ mod tests {
         let spec = parsed("kill:laggard");
         let mut rng = StdRng::seed_from_u64(1);
         let hit = (0..50).flat_map(|_| victims(&view(3), &spec, WEIGHTS, &mut rng).1);
-        assert_eq!(sorted(hit.collect()), [NodeId(2), NodeId(3)]);
+        assert_eq!(sorted(&Vec::from_iter(hit)), [NodeId(2), NodeId(3)]);
     }
 
     #[test]
