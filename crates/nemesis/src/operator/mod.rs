@@ -136,17 +136,7 @@ impl Work {
             parameters: step.parameters,
             at_ns: begin.saturating_sub(nemesis.began_ns),
             planned_ns: [begin; 2],
-            injected_ns: None,
-            healed_ns: None,
-            effect: None,
-            error: None,
-            guessed: None,
-            has_provoked: false,
-            acts_as: Default::default(),
-            is_local: false,
-            part_of: None,
-            failure: None,
-            runs_old_program: None,
+            ..Injection::default()
         };
         nemesis.write("inject", &record);
         lock(&nemesis.active).push(record.clone());
