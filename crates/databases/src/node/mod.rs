@@ -418,17 +418,9 @@ struct StatusBody {
     disk_full: bool,
     clock_ms: Option<f64>,
     #[serde(default)]
-    followers: Vec<FollowerBody>,
+    followers: Vec<FollowerStatus>,
     content: Option<String>,
     membership: Option<Configuration>,
-}
-
-#[derive(Deserialize)]
-struct FollowerBody {
-    node: String,
-    sent: u64,
-    durable: u64,
-    applied: u64,
 }
 
 impl From<StatusBody> for NodeStatus {
@@ -438,12 +430,6 @@ impl From<StatusBody> for NodeStatus {
             .unwrap_or_default()
             .as_secs_f64()
             * 1e3;
-        let follower = |f: FollowerBody| FollowerStatus {
-            node: f.node,
-            sent: f.sent,
-            durable: f.durable,
-            applied: f.applied,
-        };
         NodeStatus {
             role: body.role,
             term: body.term,
@@ -453,7 +439,7 @@ impl From<StatusBody> for NodeStatus {
             last: body.last,
             clock_offset_ms: body.clock_ms.map(|theirs| theirs - now),
             disk_full: body.disk_full,
-            followers: body.followers.into_iter().map(follower).collect(),
+            followers: body.followers,
             replica: Some(Box::new(Replica {
                 commit: Some(body.commit),
                 digest: body.content,
