@@ -181,26 +181,13 @@ impl Deployer for Node {
         plan: &Plan,
         binary: PathBuf,
     ) -> Result<Box<dyn Deployment>, Error> {
-        let http = http(STATUS_TIMEOUT)?;
-        let lossy = plan.crash_model() == CrashModel::PowerLoss;
-        let (bugs, seed, replication) = (
-            plan.target.bugs.clone(),
-            plan.stimulus.seed,
-            plan.target.replication,
-        );
-        let flags = plan.revealed_node_flags();
         Ok(Box::new(Cluster {
             addresses,
             binary,
             upgraded: Mutex::default(),
-            lossy,
-            bugs,
-            flags,
-            events: plan.target.events,
-            seed,
-            replication,
-            value_size: plan.stimulus.load.value_size,
-            http,
+            plan: plan.clone(),
+            flags: plan.revealed_node_flags(),
+            http: http(STATUS_TIMEOUT)?,
         }))
     }
 }
@@ -210,13 +197,9 @@ struct Cluster {
     binary: PathBuf,
     /// Program of each node that was upgraded.
     upgraded: Mutex<BTreeMap<NodeId, PathBuf>>,
-    lossy: bool,
-    bugs: Vec<String>,
+    plan: Plan,
+    /// The plan's node flags, with credentials in place of their placeholders.
     flags: Vec<String>,
-    events: bool,
-    seed: u64,
-    replication: Replication,
-    value_size: usize,
     http: reqwest::Client,
 }
 
@@ -231,18 +214,20 @@ impl Cluster {
 impl Deployment for Cluster {
     fn command(&self, node: NodeId, _program: Option<&str>, flags: &[String]) -> Command {
         let addresses = &self.addresses;
+        let seed = self.plan.stimulus.seed ^ u64::from(node.0);
+        let is_lossy = self.plan.crash_model() == CrashModel::PowerLoss;
         let upgraded = lock(&self.upgraded).get(&node).cloned();
         let mut command = addresses.command(upgraded.as_ref().unwrap_or(&self.binary));
         command
             .args(["--id", &node.0.to_string()])
             .args(["--cluster", "ordeal"])
-            .args(["--seed", &(self.seed ^ u64::from(node.0)).to_string()])
+            .args(["--seed", &seed.to_string()])
             .arg("--data-dir")
             .arg(addresses.node_folder(node))
             .args(["--listen-client", &addresses.client(node).to_string()])
             .args(["--listen-peer", &addresses.peer(node).to_string()])
-            .args(["--replication", self.replication.name()])
-            .args(["--disk", if self.lossy { "lossy" } else { "direct" }]);
+            .args(["--replication", self.plan.target.replication.name()])
+            .args(["--disk", if is_lossy { "lossy" } else { "direct" }]);
         for peer in addresses.nodes().filter(|peer| *peer != node) {
             command.args([
                 "--peer",
@@ -254,10 +239,10 @@ impl Deployment for Cluster {
             !self.flags.iter().any(given)
         });
         command.args(defaults).args(&self.flags);
-        for bug in &self.bugs {
+        for bug in &self.plan.target.bugs {
             command.args(["--bug", bug]);
         }
-        if self.events {
+        if self.plan.target.events {
             let file = evidence::file(addresses.folder(), node.0);
             command.arg("--events").arg(file);
         }
@@ -270,7 +255,7 @@ impl Deployment for Cluster {
     }
 
     fn client(&self, pinning: Pinning, timeout: Duration) -> Box<dyn Client> {
-        self.connect(pinning, timeout, self.value_size)
+        self.connect(pinning, timeout, self.plan.stimulus.load.value_size)
     }
 
     fn loader(&self, first: NodeId, timeout: Duration, value_size: usize) -> Box<dyn Client> {

@@ -8,6 +8,8 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
+use super::name_of;
+
 static TABLE: LazyLock<BTreeMap<&'static str, Vec<u64>>> = LazyLock::new(|| {
     let rows = include_str!("../../../../node/swarm.csv").lines().skip(1);
     let rows = rows.filter_map(|row| row.split_once('|'));
@@ -100,7 +102,7 @@ pub(super) fn flags(given: &[String], rng: &mut StdRng) -> Vec<String> {
             .filter(|(is_set, _)| *is_set)
             .map(|(_, flag)| flag),
     );
-    flags.retain(|flag| !is_given(name(flag), given));
+    flags.retain(|flag| !is_given(name_of(flag), given));
     flags.extend_from_slice(given);
     flags
 }
@@ -111,13 +113,9 @@ pub(super) fn of_groups(groups: &[&[&str]], given: &[String], rng: &mut StdRng) 
     let drawn = groups.iter().filter_map(|group| group.choose(rng));
     let drawn = drawn.flat_map(|flags| flags.split_whitespace());
     let mut flags: Vec<String> = drawn.map(ToString::to_string).collect();
-    flags.retain(|flag| !is_given(name(flag), given));
+    flags.retain(|flag| !is_given(name_of(flag), given));
     flags.extend_from_slice(given);
     flags
-}
-
-fn name(flag: &str) -> &str {
-    flag.split('=').next().unwrap_or(flag)
 }
 
 /// Returns true if the user set this flag, or one that belongs to it.
@@ -125,7 +123,7 @@ fn is_given(flag: &str, given: &[String]) -> bool {
     let group = GROUPS.iter().find(|group| group.contains(&flag));
     let own = [flag];
     let group = group.copied().unwrap_or(&own);
-    given.iter().any(|given| group.contains(&name(given)))
+    given.iter().any(|given| group.contains(&name_of(given)))
 }
 
 #[cfg(test)]
