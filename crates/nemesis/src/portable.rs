@@ -33,12 +33,7 @@ pub fn entry(
     layout: &Layout,
     leader: impl Fn(&[NodeId]) -> Option<NodeId>,
 ) -> ScheduledFault {
-    let targets = Vec::from_iter(
-        injection
-            .targets
-            .iter()
-            .filter_map(|name| NodeId::parse(name)),
-    );
+    let targets = NodeId::parse_all(&injection.targets);
     let own = &layout
         .service_of(targets.first().copied().unwrap_or(NodeId(1)))
         .group;

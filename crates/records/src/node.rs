@@ -20,4 +20,15 @@ impl NodeId {
     pub fn parse(name: &str) -> Option<NodeId> {
         name.strip_prefix('n')?.parse().ok().map(NodeId)
     }
+
+    /// Parses the names in a record, and leaves out those that belong to no node.
+    pub fn parse_all<'a>(names: impl IntoIterator<Item = &'a String>) -> Vec<NodeId> {
+        let names = names.into_iter();
+        names.filter_map(|name| NodeId::parse(name)).collect()
+    }
+}
+
+/// Returns the names of nodes, as records store them.
+pub fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {
+    nodes.into_iter().map(ToString::to_string).collect()
 }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use crate::MemberControl;
 use crate::deployment::Change;
-use records::node::NodeId;
+use records::node::{NodeId, names};
 use records::run::cores::Voters;
 use records::run::role::NodeRole;
 use stdx::clock::nanos;
@@ -183,10 +183,6 @@ fn exactly(mut voters: Vec<String>, nodes: usize) -> Option<Voters> {
         certain: voters.clone(),
         possible: voters,
     })
-}
-
-fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {
-    nodes.into_iter().map(ToString::to_string).collect()
 }
 
 #[cfg(test)]

@@ -328,11 +328,7 @@ fn again(injection: Injection) -> ScheduledFault {
         spec: FaultSpec::plain(&injection.fault),
         drawn: Some(FaultPlan {
             shape: injection.shape,
-            targets: injection
-                .targets
-                .iter()
-                .filter_map(|n| NodeId::parse(n))
-                .collect(),
+            targets: NodeId::parse_all(&injection.targets),
             description: injection.description,
             parameters: injection.parameters,
         }),

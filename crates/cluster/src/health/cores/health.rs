@@ -8,7 +8,7 @@ use sandbox::links::{Impairment, Rule};
 
 use super::Link;
 use records::faults::half_working::{HalfWorking, Kinds};
-use records::node::{CLIENTS, NodeId};
+use records::node::{CLIENTS, NodeId, names};
 use records::plan::layout::Group;
 use records::run::cores::{Period, Voters, is_majority};
 
@@ -179,10 +179,6 @@ fn is_only_latency(impairments: &[Impairment]) -> bool {
 
     let delay: Duration = impairments.iter().map(|impairment| impairment.delay).sum();
     impairments.iter().all(only_delays) && delay <= MOST_LATENCY
-}
-
-fn names<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<String> {
-    nodes.into_iter().map(ToString::to_string).collect()
 }
 
 #[cfg(test)]

@@ -92,8 +92,7 @@ impl Cores {
     /// Returns the nodes of the present core.
     pub fn nodes(&self) -> Vec<NodeId> {
         let periods = lock(&self.periods);
-        let names = periods.last().into_iter().flat_map(|last| &last.connected);
-        names.filter_map(|name| NodeId::parse(name)).collect()
+        NodeId::parse_all(periods.last().into_iter().flat_map(|last| &last.connected))
     }
 
     /// Notes that the present standstill has lasted long enough for a verdict, so that its faults may end.
@@ -289,9 +288,7 @@ impl MemberControl<'_> {
         let owed_ns = duty.owed_from(timeline.until_start_of(&span), &span.core);
         let from_ns = owed_ns.map(|owed_ns| owed_ns.max(last_ns).min(now_ns));
         Some(Standstill {
-            core: (span.core.iter())
-                .filter_map(|name| NodeId::parse(name))
-                .collect(),
+            core: NodeId::parse_all(&span.core),
             lasted: from_ns.map(|from_ns| Duration::from_nanos(now_ns - from_ns)),
             is_recovering: owed_ns > Some(now_ns),
             terms: timeline.terms_during(&(from_ns.unwrap_or(now_ns)..now_ns)),
