@@ -31,8 +31,6 @@ const FINAL_ALONE: usize = 32;
 const FINAL_TOGETHER: usize = 32;
 
 impl Workload for Append {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "append"
     }
@@ -45,15 +43,15 @@ impl Workload for Append {
         &["txn"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Mix::new(settings, Step::Append, Some(LONGEST)))
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         final_reads(settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         final_reads_expected(settings)
     }
 
@@ -212,7 +210,7 @@ mod tests {
     const CONTEXT: Context = Context::SAMPLE;
 
     fn draw(workload: &dyn Workload, seed: u64, count: usize) -> Vec<Vec<Step>> {
-        let mut generator = workload.generator_of(&Load { seed, ..SETTINGS });
+        let mut generator = workload.generator(&Load { seed, ..SETTINGS });
         let one = |_| match generator.next(&CONTEXT) {
             Next::Invoke(Request {
                 op: ReadWriteTxn(steps),
@@ -253,7 +251,7 @@ mod tests {
     fn final_reads_ask_every_lasting_key_of_every_node_once() {
         for (workload, keys) in [(&Append as &dyn Workload, 5), (&Wr, FINAL_TOGETHER + 1)] {
             let settings = Load { keys, ..SETTINGS };
-            let mut generator = workload.final_reads_of(&settings);
+            let mut generator = workload.final_reads(&settings);
             let (mut asked, mut count) = (BTreeSet::new(), 0);
             while let Next::Invoke(Request { op, node }) = generator.next(&CONTEXT) {
                 let ReadWriteTxn(steps) = op else {
@@ -269,7 +267,7 @@ mod tests {
             }
             let all = (1..=3).flat_map(|node| (0..keys).map(move |at| (Some(node), lasting(at))));
             assert_eq!(asked, all.collect());
-            assert_eq!(count, workload.final_reads_expected_of(&settings));
+            assert_eq!(count, workload.final_reads_expected(&settings));
         }
     }
 

@@ -36,8 +36,6 @@ fn read(accounts: &[SmolStr]) -> Op {
 }
 
 impl Workload for Bank {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         NAME
     }
@@ -50,7 +48,7 @@ impl Workload for Bank {
         &["txn", "transfer"]
     }
 
-    fn generator_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn generator(&self, load: &Load) -> Box<dyn Generator> {
         Box::new(Transfers {
             accounts: accounts(load),
             reads: draw::reads(load, 0.5),
@@ -58,11 +56,11 @@ impl Workload for Bank {
         })
     }
 
-    fn final_reads_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
         at_every_node([read(&accounts(load))], load)
     }
 
-    fn final_reads_expected_of(&self, load: &Load) -> u64 {
+    fn final_reads_expected(&self, load: &Load) -> u64 {
         load.nodes.into()
     }
 

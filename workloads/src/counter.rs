@@ -31,8 +31,6 @@ fn key(number: usize) -> SmolStr {
 }
 
 impl Workload for Counter {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "counter"
     }
@@ -45,7 +43,7 @@ impl Workload for Counter {
         &["read", "cas"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Additions {
             keys: Keys::new(settings),
             reads: draw::reads(settings, 0.2),
@@ -56,11 +54,11 @@ impl Workload for Counter {
         })
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         read_everywhere((0..settings.keys).map(key), settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 

@@ -28,8 +28,6 @@ fn key(number: usize) -> SmolStr {
 }
 
 impl Workload for Delete {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "delete"
     }
@@ -42,7 +40,7 @@ impl Workload for Delete {
         &["read", "write", "delete"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             kept: settings.keys,
             reads: draw::reads(settings, 0.6),
@@ -53,11 +51,11 @@ impl Workload for Delete {
         })
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         read_everywhere((0..settings.keys).map(key), settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 

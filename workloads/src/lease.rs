@@ -66,8 +66,6 @@ fn place(key: &str) -> Option<(usize, u32)> {
 }
 
 impl Workload for Lease {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "lease"
     }
@@ -80,7 +78,7 @@ impl Workload for Lease {
         &["read", "lease"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             keys: Keys::new(settings),
             rng: StdRng::seed_from_u64(settings.seed),
@@ -92,12 +90,12 @@ impl Workload for Lease {
     }
 
     /// Reads keys of the first generation, whose leases ended long ago.
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         let firsts = (0..settings.keys).map(|number| key(number * AT_ONCE, 0));
         read_everywhere(firsts, settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 

@@ -76,7 +76,7 @@ use allowances::{Allowances, When};
 pub use generator::{Context, Generator, Next, Once, Request};
 pub use op::{Act, Change, Compare, Found, Got, LeaseAct, NO_LEASE, Op, Reply, Step, Transaction};
 pub use op::{ConditionalReply, ConditionalTxn, KeyRange, ReadWriteReply, ReadWriteTxn, Row};
-pub use settings::{Load, Settings, Shape, Terms};
+pub use settings::{Load, Shape, Terms};
 
 /// Kind of load on the database, together with the checks of its histories.
 pub trait Workload: Sync {
@@ -113,29 +113,16 @@ pub trait Workload: Sync {
         None
     }
     /// Returns the generator of the main phase.
-    fn generator(&self, settings: &Settings) -> Box<dyn Generator>;
+    fn generator(&self, load: &Load) -> Box<dyn Generator>;
     /// Returns the final reads that every node gets after all faults are healed. [`final_reads::FinalReads`] adds
     /// those of all other keys that were written.
-    fn final_reads(&self, settings: &Settings) -> Box<dyn Generator>;
-    /// Returns the number of reads that [`Workload::final_reads`] produces.
-    fn final_reads_expected(&self, settings: &Settings) -> u64;
-    /// Returns the generator of the main phase for a certain load. Workloads may ignore what goes beyond the
-    /// settings.
-    fn generator_of(&self, load: &Load) -> Box<dyn Generator> {
-        self.generator(&load.settings())
-    }
-    /// Returns the generator of the final reads after a certain load.
-    fn final_reads_of(&self, load: &Load) -> Box<dyn Generator> {
-        self.final_reads(&load.settings())
-    }
+    fn final_reads(&self, load: &Load) -> Box<dyn Generator>;
     /// Returns those of the final reads that are worth repeating after each heal.
-    fn quick_reads_of(&self, load: &Load) -> Box<dyn Generator> {
-        self.final_reads_of(load)
+    fn quick_reads(&self, load: &Load) -> Box<dyn Generator> {
+        self.final_reads(load)
     }
-    /// Returns the number of reads that [`Workload::final_reads_of`] produces.
-    fn final_reads_expected_of(&self, load: &Load) -> u64 {
-        self.final_reads_expected(&load.settings())
-    }
+    /// Returns the number of reads that [`Workload::final_reads`] produces.
+    fn final_reads_expected(&self, load: &Load) -> u64;
     /// Returns the checkers for the histories of this workload.
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
     /// Returns the checkers for a database that promises less than [`Workload::checkers`] demand, or
@@ -155,22 +142,6 @@ pub trait Workload: Sync {
         )
     }
 }
-
-/// Implements the methods that take [`Settings`], for a workload that follows all of the [`Load`].
-macro_rules! follows_load {
-    () => {
-        fn generator(&self, settings: &$crate::Settings) -> Box<dyn $crate::Generator> {
-            self.generator_of(&settings.into())
-        }
-        fn final_reads(&self, settings: &$crate::Settings) -> Box<dyn $crate::Generator> {
-            self.final_reads_of(&settings.into())
-        }
-        fn final_reads_expected(&self, settings: &$crate::Settings) -> u64 {
-            self.final_reads_expected_of(&settings.into())
-        }
-    };
-}
-use follows_load;
 
 /// All verbs that a workload can need. The client protocol has the same names.
 ///

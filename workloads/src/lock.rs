@@ -41,8 +41,6 @@ fn file(number: usize) -> SmolStr {
 }
 
 impl Workload for Lock {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         match self.is_fenced {
             true => "lock",
@@ -71,7 +69,7 @@ impl Workload for Lock {
         (!self.is_fenced).then_some(why)
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             is_fenced: self.is_fenced,
             keys: Keys::new(settings),
@@ -84,11 +82,11 @@ impl Workload for Lock {
         })
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         read_everywhere((0..settings.keys).map(file), settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 

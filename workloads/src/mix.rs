@@ -110,8 +110,6 @@ pub(crate) fn prefix_in(
 }
 
 impl Workload for Mix {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         NAME
     }
@@ -124,11 +122,11 @@ impl Workload for Mix {
         &["read"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         let part = |(part, own): (&dyn Workload, Load)| Part {
             prefix: prefix(part),
             lane: Lane::of(part.name(), settings.values_above),
-            generator: part.generator_of(&own),
+            generator: part.generator(&own),
         };
         Box::new(Parts {
             all: parts(settings).into_iter().map(part).collect(),
@@ -137,18 +135,18 @@ impl Workload for Mix {
         })
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         InTurn::final_reads(parts(settings))
     }
 
-    fn quick_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn quick_reads(&self, settings: &Load) -> Box<dyn Generator> {
         InTurn::final_reads(parts(settings).into_iter().take(1))
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         let parts = parts(settings).into_iter();
         parts
-            .map(|(part, settings)| part.final_reads_expected_of(&settings))
+            .map(|(part, settings)| part.final_reads_expected(&settings))
             .sum()
     }
 
@@ -286,7 +284,7 @@ impl InTurn {
         let all = parts.into_iter().map(|(part, settings)| Part {
             prefix: prefix(part),
             lane: None,
-            generator: part.final_reads_of(&settings),
+            generator: part.final_reads(&settings),
         });
         Box::new(InTurn { all: all.collect() })
     }

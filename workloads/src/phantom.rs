@@ -23,8 +23,6 @@ pub struct Phantom;
 const WITH_PHANTOMS: [&str; 2] = ["repeatable-read", "cursor-stability"];
 
 impl Workload for Phantom {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "phantom"
     }
@@ -37,7 +35,7 @@ impl Workload for Phantom {
         &["txn", "scan"]
     }
 
-    fn generator_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn generator(&self, load: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             window: load.keys,
             keys: Keys::new(load),
@@ -50,13 +48,13 @@ impl Workload for Phantom {
         })
     }
 
-    fn final_reads_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
         // No key is deleted, so all keys may be too many for one reply.
         let oldest = Step::Scan(scan::range(0..2 * load.keys));
         at_every_node([ReadWriteTxn(vec![oldest])], load)
     }
 
-    fn final_reads_expected_of(&self, load: &Load) -> u64 {
+    fn final_reads_expected(&self, load: &Load) -> u64 {
         load.nodes.into()
     }
 

@@ -45,8 +45,6 @@ fn is_taken(value: i64) -> bool {
 }
 
 impl Workload for Queue {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "queue"
     }
@@ -59,7 +57,7 @@ impl Workload for Queue {
         &["read", "cas"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             keys: Keys::new(settings),
             rng: StdRng::seed_from_u64(settings.seed),
@@ -70,11 +68,11 @@ impl Workload for Queue {
     }
 
     /// Reads the first slot of each queue, which was last used long ago.
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         read_everywhere((0..settings.keys).map(|queue| slot(queue, 0)), settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 

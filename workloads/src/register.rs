@@ -28,8 +28,6 @@ fn key(number: usize) -> SmolStr {
 }
 
 impl Workload for Register {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "register"
     }
@@ -42,7 +40,7 @@ impl Workload for Register {
         &["read", "write"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Mix {
             keys: Keys::new(settings),
             reads: draw::reads(settings, 0.5),
@@ -56,11 +54,11 @@ impl Workload for Register {
         })
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         read_everywhere((0..settings.keys).map(key), settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 
@@ -157,7 +155,7 @@ mod tests {
     const SETTINGS: Load = Load::SAMPLE;
 
     fn draw(seed: u64, count: usize) -> Vec<Op> {
-        let mut generator = Register.generator_of(&Load { seed, ..SETTINGS });
+        let mut generator = Register.generator(&Load { seed, ..SETTINGS });
         (0..count)
             .map(|_| match generator.next(&Context::SAMPLE) {
                 Next::Invoke(request) => request.op,
@@ -188,7 +186,7 @@ mod tests {
 
     #[test]
     fn final_reads_ask_every_key_of_every_node_once() {
-        let mut generator = Register.final_reads_of(&SETTINGS);
+        let mut generator = Register.final_reads(&SETTINGS);
         let context = Context {
             time: Duration::ZERO,
             worker: 0,
@@ -205,10 +203,7 @@ mod tests {
         let wanted: Vec<_> = (keys.iter())
             .flat_map(|key| nodes.clone().map(move |node| (key.clone(), Some(node))))
             .collect();
-        assert_eq!(
-            asked.len() as u64,
-            Register.final_reads_expected_of(&SETTINGS)
-        );
+        assert_eq!(asked.len() as u64, Register.final_reads_expected(&SETTINGS));
         asked.sort();
         assert_eq!(asked, wanted);
         assert_eq!(generator.next(&context), Next::Done);

@@ -32,8 +32,6 @@ fn key(number: usize, generation: u32) -> SmolStr {
 }
 
 impl Workload for Set {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "set"
     }
@@ -50,7 +48,7 @@ impl Workload for Set {
         Some(&SET_VERBS)
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Additions {
             keys: Keys::new(settings),
             reads: draw::reads(settings, 0.4),
@@ -61,7 +59,7 @@ impl Workload for Set {
     }
 
     /// Reads the first generation of each set, which was last used long ago.
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         let keys = (0..settings.keys).map(|number| key(number, 0));
         at_every_node(
             keys.map(|key| ReadWriteTxn(vec![Step::Read(key)])),
@@ -69,7 +67,7 @@ impl Workload for Set {
         )
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys as u64 * u64::from(settings.nodes)
     }
 

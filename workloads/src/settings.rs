@@ -19,18 +19,7 @@ pub struct Terms {
     pub scans: ScanView,
 }
 
-/// Settings of a run that every workload needs.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Settings {
-    /// Number of nodes in the cluster. Nodes are numbered from 1.
-    pub nodes: u16,
-    /// Number of keys that clients use.
-    pub keys: usize,
-    /// Seed for all random choices.
-    pub seed: u64,
-}
-
-/// The same settings, and those that only the workloads of this crate follow.
+/// Settings of a run that the generators follow.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Load {
     /// Number of nodes in the cluster. Nodes are numbered from 1.
@@ -78,15 +67,6 @@ impl Shape {
 }
 
 impl Load {
-    /// Returns the part that every workload follows.
-    pub fn settings(&self) -> Settings {
-        Settings {
-            nodes: self.nodes,
-            keys: self.keys,
-            seed: self.seed,
-        }
-    }
-
     /// Returns true if the clients of the database speak a verb.
     pub fn speaks(&self, verb: &str) -> bool {
         self.verbs.iter().any(|known| known == verb)
@@ -109,17 +89,6 @@ impl Load {
 impl Default for Load {
     fn default() -> Load {
         Load::USUAL
-    }
-}
-
-impl From<&Settings> for Load {
-    fn from(settings: &Settings) -> Load {
-        Load {
-            nodes: settings.nodes,
-            keys: settings.keys,
-            seed: settings.seed,
-            ..Load::USUAL
-        }
     }
 }
 

@@ -33,8 +33,6 @@ fn key(number: usize) -> SmolStr {
 }
 
 impl Workload for Transactions {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "transactions"
     }
@@ -47,11 +45,11 @@ impl Workload for Transactions {
         &["conditional-txn"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Mix::new(settings))
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         let gets = Vec::from_iter((0..settings.keys).map(key).map(Act::Get));
         let reads = gets.chunks(FINAL_TOGETHER).map(|gets| Transaction {
             then: gets.into(),
@@ -60,7 +58,7 @@ impl Workload for Transactions {
         at_every_node(reads.map(ConditionalTxn), settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         settings.keys.div_ceil(FINAL_TOGETHER) as u64 * u64::from(settings.nodes)
     }
 
@@ -245,7 +243,7 @@ mod tests {
             seed,
             ..SETTINGS
         };
-        let mut generator = Transactions.generator_of(&settings);
+        let mut generator = Transactions.generator(&settings);
         let mut one = || match generator.next(&CONTEXT) {
             Next::Invoke(Request {
                 op: ConditionalTxn(asked),
@@ -314,7 +312,7 @@ mod tests {
     fn final_reads_ask_every_key_of_every_node_once() {
         for keys in [5, FINAL_TOGETHER + 1] {
             let settings = Load { keys, ..SETTINGS };
-            let mut generator = Transactions.final_reads_of(&settings);
+            let mut generator = Transactions.final_reads(&settings);
             let (mut asked, mut count) = (BTreeSet::new(), 0);
             while let Next::Invoke(request) = generator.next(&CONTEXT) {
                 let ConditionalTxn(Transaction { then, .. }) = request.op else {
@@ -331,7 +329,7 @@ mod tests {
             let key = |number| format!("k{number}").into();
             let all = (1..=3).flat_map(|node| (0..keys).map(move |at| (Some(node), key(at))));
             assert_eq!(asked, all.collect());
-            assert_eq!(count, Transactions.final_reads_expected_of(&settings));
+            assert_eq!(count, Transactions.final_reads_expected(&settings));
         }
     }
 

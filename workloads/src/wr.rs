@@ -13,8 +13,6 @@ use crate::{Load, Terms, Workload};
 pub struct Wr;
 
 impl Workload for Wr {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "wr"
     }
@@ -27,15 +25,15 @@ impl Workload for Wr {
         &["txn"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Mix::new(settings, Step::Write, None))
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
         final_reads(settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
         final_reads_expected(settings)
     }
 

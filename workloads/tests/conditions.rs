@@ -186,7 +186,7 @@ fn a_lone_client_sends_true_and_false_conditions_of_both_forms() {
     for name in ["register", "counter", "queue", "lock"] {
         let mut generator = workloads::find(name)
             .expect("a workload")
-            .generator_of(&Load::USUAL);
+            .generator(&Load::USUAL);
         let mut values = BTreeMap::new();
         let mut seen = BTreeSet::new();
 

@@ -66,7 +66,7 @@ impl ReadsAfterHeals {
             if now != self.seen {
                 self.seen = now;
                 self.from = context.time + EVERY;
-                self.round = Some(self.workload.quick_reads_of(&self.load));
+                self.round = Some(self.workload.quick_reads(&self.load));
             }
         }
         // The other operations go on, because reads alone leave nothing to be seen.

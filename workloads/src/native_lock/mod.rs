@@ -74,8 +74,6 @@ pub(crate) const ACQUIRE: LockAct = LockAct::Acquire { ttl_ms: TTL_MS };
 pub struct NativeLock;
 
 impl Workload for NativeLock {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "native-lock"
     }
@@ -88,7 +86,7 @@ impl Workload for NativeLock {
         &["acquire", "renew", "release"]
     }
 
-    fn generator_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn generator(&self, load: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             locks: load.keys.clamp(1, LOCKS),
             rng: StdRng::seed_from_u64(load.seed),
@@ -99,7 +97,7 @@ impl Workload for NativeLock {
     }
 
     /// Takes an unused lock at each node, which shows that the node serves again.
-    fn final_reads_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
         let request = |node: u16| Request {
             op: ACQUIRE.of(Holder {
                 lock: LOCKS + usize::from(node),
@@ -114,7 +112,7 @@ impl Workload for NativeLock {
         })
     }
 
-    fn final_reads_expected_of(&self, load: &Load) -> u64 {
+    fn final_reads_expected(&self, load: &Load) -> u64 {
         load.nodes.into()
     }
 

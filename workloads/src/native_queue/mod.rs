@@ -78,8 +78,6 @@ impl QueueAct {
 pub struct NativeQueue;
 
 impl Workload for NativeQueue {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         NAME
     }
@@ -92,7 +90,7 @@ impl Workload for NativeQueue {
         &["publish", "consume", "ack"]
     }
 
-    fn generator_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn generator(&self, load: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             rng: StdRng::seed_from_u64(load.seed),
             fresh: load.values_above,
@@ -103,13 +101,13 @@ impl Workload for NativeQueue {
     }
 
     /// Names no reads: [`crate::final_reads::FinalReads`] drains the queue.
-    fn final_reads_of(&self, _load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, _load: &Load) -> Box<dyn Generator> {
         Box::new(Once {
             requests: [].into(),
         })
     }
 
-    fn final_reads_expected_of(&self, _load: &Load) -> u64 {
+    fn final_reads_expected(&self, _load: &Load) -> u64 {
         0
     }
 

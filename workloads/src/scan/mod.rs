@@ -59,8 +59,6 @@ pub(crate) fn range(numbers: Range<usize>) -> KeyRange {
 }
 
 impl Workload for Scans {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         NAME
     }
@@ -73,7 +71,7 @@ impl Workload for Scans {
         &["read", "write", "delete", "scan"]
     }
 
-    fn generator_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn generator(&self, load: &Load) -> Box<dyn Generator> {
         Box::new(Clients {
             kept: load.keys,
             reads: draw::reads(load, 0.5),
@@ -85,11 +83,11 @@ impl Workload for Scans {
         })
     }
 
-    fn final_reads_of(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
         at_every_node([Op::Scan(range(0..END))], load)
     }
 
-    fn final_reads_expected_of(&self, load: &Load) -> u64 {
+    fn final_reads_expected(&self, load: &Load) -> u64 {
         load.nodes.into()
     }
 

@@ -48,8 +48,6 @@ pub(crate) fn is_brief(key: &str) -> bool {
 }
 
 impl Workload for Watch {
-    crate::follows_load!();
-
     fn name(&self) -> &'static str {
         "watch"
     }
@@ -62,16 +60,16 @@ impl Workload for Watch {
         &["conditional-txn", "watch"]
     }
 
-    fn generator_of(&self, settings: &Load) -> Box<dyn Generator> {
+    fn generator(&self, settings: &Load) -> Box<dyn Generator> {
         Box::new(Clients::new(settings))
     }
 
-    fn final_reads_of(&self, settings: &Load) -> Box<dyn Generator> {
-        Transactions.final_reads_of(settings)
+    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+        Transactions.final_reads(settings)
     }
 
-    fn final_reads_expected_of(&self, settings: &Load) -> u64 {
-        Transactions.final_reads_expected_of(settings)
+    fn final_reads_expected(&self, settings: &Load) -> u64 {
+        Transactions.final_reads_expected(settings)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -108,7 +108,7 @@ impl World {
             healed: 0,
             busy_until: 0,
         };
-        let mut generator = workload.generator_of(&self.settings);
+        let mut generator = workload.generator(&self.settings);
         if self.has_lasting_writes {
             generator = workloads::lasting::beside(generator, &self.settings);
         }
@@ -116,7 +116,7 @@ impl World {
         (run.is_final, run.healed) = (true, run.now);
         let mut ledger = Ledger::default();
         run.events.iter().for_each(|event| ledger.record(event));
-        let named = workload.final_reads_of(&self.settings);
+        let named = workload.final_reads(&self.settings);
         let mut reads = FinalReads::new(ledger, named, self.settings.nodes, WAIT);
         if self.compares {
             reads = reads.until_nodes_agree(WAIT).at_every_node();

@@ -58,10 +58,10 @@ impl<M: Model> Run<M> {
             seed,
             ..Load::USUAL
         };
-        run.phase(&mut *workload.generator_of(&load), 800);
+        run.phase(&mut *workload.generator(&load), 800);
         let mut ledger = Ledger::default();
         run.events.iter().for_each(|event| ledger.record(event));
-        let named = workload.final_reads_of(&load);
+        let named = workload.final_reads(&load);
         let mut last = FinalReads::new(ledger, named, load.nodes, Duration::ZERO);
         (run.faults, run.is_final) = (0.0, true);
         loop {

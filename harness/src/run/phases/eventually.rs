@@ -110,7 +110,7 @@ fn probe(workload: &dyn Workload, load: &Load) -> Option<Op> {
         worker: 0,
     };
 
-    match workload.final_reads_of(load).next(&context) {
+    match workload.final_reads(load).next(&context) {
         Next::Invoke(request) if !request.op.may_change() => Some(request.op),
         _ => None,
     }

@@ -66,7 +66,7 @@ impl MainPhase {
             is_decided: false,
             is_interrupted: testbed.stop.by_user(),
             recovers_within: cluster.profile().recovers_within,
-            planned_reads: workload.map_or(0, |workload| workload.final_reads_expected_of(&load)),
+            planned_reads: workload.map_or(0, |workload| workload.final_reads_expected(&load)),
         }
     }
 }
@@ -336,7 +336,7 @@ fn generator(
     let plan = testbed.plan;
     let load = plan.for_workload();
 
-    let mut inner = workload.generator_of(&load);
+    let mut inner = workload.generator(&load);
     if plan.stimulus.load.lasting_writes {
         inner = if plan.promised().conflicts.are_allowed() {
             lasting::densely_beside(inner, &load)

@@ -83,7 +83,7 @@ pub(in crate::run) async fn run(
     let wait = final_reads::wait_for_late_writes(cluster, plan, has_recovered, stop);
     let compares_replicas = has_recovered && final_reads::may_be_stale(plan);
     let read = async |ledger| {
-        let mut reads = FinalReads::new(ledger, workload.final_reads_of(&load), load.nodes, wait);
+        let mut reads = FinalReads::new(ledger, workload.final_reads(&load), load.nodes, wait);
         if has_recovered {
             reads = reads.until_keys_answer(cluster.profile().recovers_within);
         }
@@ -118,7 +118,7 @@ pub(in crate::run) async fn run(
 
     let mut count = done.reads;
     let is_cut_short = AtomicBool::new(done.is_cut_short);
-    let are_few = workload.final_reads_expected_of(&load) <= MOST_TO_REPEAT;
+    let are_few = workload.final_reads_expected(&load) <= MOST_TO_REPEAT;
     if has_recovered && failure.is_none() && are_few && only_read(workload) && !done.is_cut_short {
         count += final_reads::under_each_leader(cluster, async || {
             let again = read(Ledger::default()).await;

@@ -61,7 +61,7 @@ impl Steps<'_> {
         let load = plan.for_workload();
         Ok(Some(FinalReads::new(
             ledger,
-            workload.final_reads_of(&load),
+            workload.final_reads(&load),
             load.nodes,
             wait,
         )))
