@@ -47,12 +47,8 @@ impl Workload for Append {
         Box::new(Mix::new(settings, Step::Append, Some(LONGEST)))
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         final_reads(settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        final_reads_expected(settings)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
@@ -81,18 +77,13 @@ fn together(keys: usize) -> usize {
 }
 
 /// Returns transactions that read all lasting keys from each node.
-pub(crate) fn final_reads(settings: &Load) -> Box<dyn Generator> {
+pub(crate) fn final_reads(settings: &Load) -> Vec<Request> {
     let numbers: Vec<usize> = (0..settings.keys).collect();
     let reads = |numbers: &[usize]| {
         let keys = numbers.iter().copied().map(lasting);
         ReadWriteTxn(keys.map(Step::Read).collect())
     };
     at_every_node(numbers.chunks(together(settings.keys)).map(reads), settings)
-}
-
-/// Returns the number of transactions that [`final_reads`] produces.
-pub(crate) fn final_reads_expected(settings: &Load) -> u64 {
-    settings.keys.div_ceil(together(settings.keys)) as u64 * u64::from(settings.nodes)
 }
 
 /// Generator of random transactions. Usually half of their steps read.
@@ -251,13 +242,11 @@ mod tests {
     fn final_reads_ask_every_lasting_key_of_every_node_once() {
         for (workload, keys) in [(&Append as &dyn Workload, 5), (&Wr, FINAL_TOGETHER + 1)] {
             let settings = Load { keys, ..SETTINGS };
-            let mut generator = workload.final_reads(&settings);
-            let (mut asked, mut count) = (BTreeSet::new(), 0);
-            while let Next::Invoke(Request { op, node }) = generator.next(&CONTEXT) {
+            let mut asked = BTreeSet::new();
+            for Request { op, node } in workload.final_reads(&settings) {
                 let ReadWriteTxn(steps) = op else {
                     panic!("expected steps, not {op:?}")
                 };
-                count += 1;
                 for step in steps {
                     let Step::Read(key) = step else {
                         panic!("final transactions only read, but this was {step:?}")
@@ -267,7 +256,6 @@ mod tests {
             }
             let all = (1..=3).flat_map(|node| (0..keys).map(move |at| (Some(node), lasting(at))));
             assert_eq!(asked, all.collect());
-            assert_eq!(count, workload.final_reads_expected(&settings));
         }
     }
 

@@ -56,12 +56,8 @@ impl Workload for Bank {
         })
     }
 
-    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Vec<Request> {
         at_every_node([read(&accounts(load))], load)
-    }
-
-    fn final_reads_expected(&self, load: &Load) -> u64 {
-        load.nodes.into()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -31,7 +31,7 @@ const PAUSES: [Duration; 2] = [Duration::from_millis(100), Duration::from_secs(2
 pub struct FinalReads {
     ledger: Ledger,
     /// Reads of the workload that the first round has not reached yet.
-    named: Option<Box<dyn Generator>>,
+    named: VecDeque<Request>,
     round: VecDeque<Task>,
     /// Reads for the next round.
     later: Vec<Task>,
@@ -135,12 +135,7 @@ struct Agreement {
 impl FinalReads {
     /// Plans the final reads of a cluster with `nodes` nodes. `ledger` has the writes of the run, and `named` are the
     /// [reads of the workload](crate::Workload::final_reads). A missing write gets the time `wait` to turn up.
-    pub fn new(
-        ledger: Ledger,
-        named: Box<dyn Generator>,
-        nodes: u16,
-        wait: Duration,
-    ) -> FinalReads {
+    pub fn new(ledger: Ledger, named: Vec<Request>, nodes: u16, wait: Duration) -> FinalReads {
         let first = |key| Task::First { key, tried: 0 };
         let lasting = (0..ledger.keys()).filter(|key| ledger.is_lasting(*key));
         let lasting = lasting.flat_map(|key| everywhere(&ledger, key, nodes.into()));
@@ -152,7 +147,7 @@ impl FinalReads {
                 .collect(),
             drain: ledger.queue.is_used().then(|| Drain::new(nodes)),
             ledger,
-            named: Some(named),
+            named: named.into(),
             later: Vec::new(),
             open: Open::default(),
             nodes: vec![Node::default(); nodes.max(1).into()],
@@ -348,19 +343,14 @@ impl FinalReads {
         }
     }
 
-    fn task(&mut self, context: &Context) -> Option<Task> {
-        match self.named.as_mut().map(|named| named.next(context)) {
-            Some(Next::Invoke(request)) => {
-                if let Some(agreement) = &mut self.agreement {
-                    agreement.named.push(request.clone());
-                }
-                Some(Task::Named(Box::new(request)))
-            }
-            _ => {
-                self.named = None;
-                self.round.pop_front()
-            }
+    fn task(&mut self) -> Option<Task> {
+        let Some(request) = self.named.pop_front() else {
+            return self.round.pop_front();
+        };
+        if let Some(agreement) = &mut self.agreement {
+            agreement.named.push(request.clone());
         }
+        Some(Task::Named(Box::new(request)))
     }
 
     /// Returns the position of the node that must answer. `None` if any node may.
@@ -444,7 +434,7 @@ impl Generator for FinalReads {
         if self.has_run_out(self.answered, now) {
             return Next::Done;
         }
-        while let Some(task) = self.task(context) {
+        while let Some(task) = self.task() {
             let own = self.node_of(&task);
             if !self.is_needed(&task) {
                 continue;

@@ -1,7 +1,7 @@
 //! Generators produce the operations that clients run. The harness asks a generator for each
 //! operation, and passes every event of the run to it.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checker::{Event, Kind, Process};
@@ -50,36 +50,21 @@ pub trait Generator: Send {
     fn update(&mut self, _event: &Event) {}
 }
 
-/// Generator that returns each request of a list once.
-pub struct Once {
-    /// Requests that are left.
-    pub requests: VecDeque<Request>,
+/// Returns the requests that read each key once from each node.
+pub(crate) fn read_everywhere(keys: impl Iterator<Item = SmolStr>, load: &Load) -> Vec<Request> {
+    at_every_node(keys.map(|key| Op::Read { key }), load)
 }
 
-impl Generator for Once {
-    fn next(&mut self, _context: &Context) -> Next {
-        self.requests.pop_front().map_or(Next::Done, Next::Invoke)
-    }
-}
-
-/// Returns a generator that reads each key once from each node.
-pub(crate) fn read_everywhere(
-    keys: impl Iterator<Item = SmolStr>,
-    settings: &Load,
-) -> Box<dyn Generator> {
-    at_every_node(keys.map(|key| Op::Read { key }), settings)
-}
-
-/// Returns a generator that sends each operation once to each node.
-pub(crate) fn at_every_node(ops: impl IntoIterator<Item = Op>, load: &Load) -> Box<dyn Generator> {
-    let mut requests = VecDeque::new();
+/// Returns the requests that send each operation once to each node.
+pub(crate) fn at_every_node(ops: impl IntoIterator<Item = Op>, load: &Load) -> Vec<Request> {
+    let mut requests = Vec::new();
     for op in ops {
         requests.extend((1..=load.nodes).map(|node| Request {
             op: op.clone(),
             node: Some(node),
         }));
     }
-    Box::new(Once { requests })
+    requests
 }
 
 /// Remembers for each open operation why the generator asked for it.

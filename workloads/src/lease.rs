@@ -90,13 +90,9 @@ impl Workload for Lease {
     }
 
     /// Reads keys of the first generation, whose leases ended long ago.
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         let firsts = (0..settings.keys).map(|number| key(number * AT_ONCE, 0));
         read_everywhere(firsts, settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        settings.keys as u64 * u64::from(settings.nodes)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -73,7 +73,7 @@ pub mod wr;
 use checker::Checker;
 
 use allowances::{Allowances, When};
-pub use generator::{Context, Generator, Next, Once, Request};
+pub use generator::{Context, Generator, Next, Request};
 pub use op::{Act, Change, Compare, Found, Got, LeaseAct, NO_LEASE, Op, Reply, Step, Transaction};
 pub use op::{ConditionalReply, ConditionalTxn, KeyRange, ReadWriteReply, ReadWriteTxn, Row};
 pub use settings::{Load, Shape, Terms};
@@ -116,13 +116,11 @@ pub trait Workload: Sync {
     fn generator(&self, load: &Load) -> Box<dyn Generator>;
     /// Returns the final reads that every node gets after all faults are healed. [`final_reads::FinalReads`] adds
     /// those of all other keys that were written.
-    fn final_reads(&self, load: &Load) -> Box<dyn Generator>;
+    fn final_reads(&self, load: &Load) -> Vec<Request>;
     /// Returns those of the final reads that are worth repeating after each heal.
-    fn quick_reads(&self, load: &Load) -> Box<dyn Generator> {
+    fn quick_reads(&self, load: &Load) -> Vec<Request> {
         self.final_reads(load)
     }
-    /// Returns the number of reads that [`Workload::final_reads`] produces.
-    fn final_reads_expected(&self, load: &Load) -> u64;
     /// Returns the checkers for the histories of this workload.
     fn checkers(&self) -> Vec<Box<dyn Checker>>;
     /// Returns the checkers for a database that promises less than [`Workload::checkers`] demand, or

@@ -82,12 +82,8 @@ impl Workload for Lock {
         })
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         read_everywhere((0..settings.keys).map(file), settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        settings.keys as u64 * u64::from(settings.nodes)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

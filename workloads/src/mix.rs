@@ -135,19 +135,12 @@ impl Workload for Mix {
         })
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
-        InTurn::final_reads(parts(settings))
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
+        final_reads_of(parts(settings))
     }
 
-    fn quick_reads(&self, settings: &Load) -> Box<dyn Generator> {
-        InTurn::final_reads(parts(settings).into_iter().take(1))
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        let parts = parts(settings).into_iter();
-        parts
-            .map(|(part, settings)| part.final_reads_expected(&settings))
-            .sum()
+    fn quick_reads(&self, settings: &Load) -> Vec<Request> {
+        final_reads_of(parts(settings).into_iter().take(1))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
@@ -272,34 +265,17 @@ impl Generator for Parts {
     }
 }
 
-/// Generator that finishes one part after the other.
-struct InTurn {
-    all: Vec<Part>,
-}
-
-impl InTurn {
-    fn final_reads(
-        parts: impl IntoIterator<Item = (&'static dyn Workload, Load)>,
-    ) -> Box<dyn Generator> {
-        let all = parts.into_iter().map(|(part, settings)| Part {
-            prefix: prefix(part),
-            lane: None,
-            generator: part.final_reads(&settings),
-        });
-        Box::new(InTurn { all: all.collect() })
-    }
-}
-
-impl Generator for InTurn {
-    fn next(&mut self, context: &Context) -> Next {
-        for part in &mut self.all {
-            match part.next(context) {
-                Next::Done => {}
-                other => return other,
-            }
+/// Returns the final reads of these parts, one part after the other.
+fn final_reads_of(parts: impl IntoIterator<Item = (&'static dyn Workload, Load)>) -> Vec<Request> {
+    let mut reads = Vec::new();
+    for (part, load) in parts {
+        let prefix = prefix(part);
+        for Request { op, node } in part.final_reads(&load) {
+            let op = op.below(&prefix);
+            reads.push(Request { op, node });
         }
-        Next::Done
     }
+    reads
 }
 
 /// Checker that judges each part by itself.

@@ -48,14 +48,10 @@ impl Workload for Phantom {
         })
     }
 
-    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Vec<Request> {
         // No key is deleted, so all keys may be too many for one reply.
         let oldest = Step::Scan(scan::range(0..2 * load.keys));
         at_every_node([ReadWriteTxn(vec![oldest])], load)
-    }
-
-    fn final_reads_expected(&self, load: &Load) -> u64 {
-        load.nodes.into()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

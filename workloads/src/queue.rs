@@ -68,12 +68,8 @@ impl Workload for Queue {
     }
 
     /// Reads the first slot of each queue, which was last used long ago.
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         read_everywhere((0..settings.keys).map(|queue| slot(queue, 0)), settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        settings.keys as u64 * u64::from(settings.nodes)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

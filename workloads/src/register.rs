@@ -54,12 +54,8 @@ impl Workload for Register {
         })
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         read_everywhere((0..settings.keys).map(key), settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        settings.keys as u64 * u64::from(settings.nodes)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
@@ -150,7 +146,6 @@ impl Generator for Mix {
 mod tests {
     use super::*;
     use std::collections::BTreeSet;
-    use std::time::Duration;
 
     const SETTINGS: Load = Load::SAMPLE;
 
@@ -186,13 +181,8 @@ mod tests {
 
     #[test]
     fn final_reads_ask_every_key_of_every_node_once() {
-        let mut generator = Register.final_reads(&SETTINGS);
-        let context = Context {
-            time: Duration::ZERO,
-            worker: 0,
-        };
         let mut asked = Vec::new();
-        while let Next::Invoke(request) = generator.next(&context) {
+        for request in Register.final_reads(&SETTINGS) {
             assert!(matches!(request.op, Op::Read { .. }), "{:?}", request.op);
             asked.push((request.op.key().cloned(), request.node));
         }
@@ -203,9 +193,7 @@ mod tests {
         let wanted: Vec<_> = (keys.iter())
             .flat_map(|key| nodes.clone().map(move |node| (key.clone(), Some(node))))
             .collect();
-        assert_eq!(asked.len() as u64, Register.final_reads_expected(&SETTINGS));
         asked.sort();
         assert_eq!(asked, wanted);
-        assert_eq!(generator.next(&context), Next::Done);
     }
 }

@@ -59,16 +59,12 @@ impl Workload for Set {
     }
 
     /// Reads the first generation of each set, which was last used long ago.
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         let keys = (0..settings.keys).map(|number| key(number, 0));
         at_every_node(
             keys.map(|key| ReadWriteTxn(vec![Step::Read(key)])),
             settings,
         )
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        settings.keys as u64 * u64::from(settings.nodes)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -49,17 +49,13 @@ impl Workload for Transactions {
         Box::new(Mix::new(settings))
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         let gets = Vec::from_iter((0..settings.keys).map(key).map(Act::Get));
         let reads = gets.chunks(FINAL_TOGETHER).map(|gets| Transaction {
             then: gets.into(),
             ..Transaction::default()
         });
         at_every_node(reads.map(ConditionalTxn), settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        settings.keys.div_ceil(FINAL_TOGETHER) as u64 * u64::from(settings.nodes)
     }
 
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
@@ -312,13 +308,11 @@ mod tests {
     fn final_reads_ask_every_key_of_every_node_once() {
         for keys in [5, FINAL_TOGETHER + 1] {
             let settings = Load { keys, ..SETTINGS };
-            let mut generator = Transactions.final_reads(&settings);
-            let (mut asked, mut count) = (BTreeSet::new(), 0);
-            while let Next::Invoke(request) = generator.next(&CONTEXT) {
+            let mut asked = BTreeSet::new();
+            for request in Transactions.final_reads(&settings) {
                 let ConditionalTxn(Transaction { then, .. }) = request.op else {
                     panic!("only transactions are asked for")
                 };
-                count += 1;
                 for act in then {
                     let Act::Get(key) = act else {
                         panic!("final transactions only read, but this was {act:?}")
@@ -329,7 +323,6 @@ mod tests {
             let key = |number| format!("k{number}").into();
             let all = (1..=3).flat_map(|node| (0..keys).map(move |at| (Some(node), key(at))));
             assert_eq!(asked, all.collect());
-            assert_eq!(count, Transactions.final_reads_expected(&settings));
         }
     }
 

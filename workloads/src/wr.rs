@@ -3,8 +3,8 @@
 use checker::Checker;
 use checker::isolation::Isolation;
 
-use crate::append::{Mix, final_reads, final_reads_expected};
-use crate::generator::Generator;
+use crate::append::{Mix, final_reads};
+use crate::generator::{Generator, Request};
 use crate::op::Step;
 use crate::{Load, Terms, Workload};
 
@@ -29,12 +29,8 @@ impl Workload for Wr {
         Box::new(Mix::new(settings, Step::Write, None))
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         final_reads(settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        final_reads_expected(settings)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

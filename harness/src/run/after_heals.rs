@@ -3,8 +3,9 @@
 
 use std::sync::Arc;
 use std::time::Duration;
+use std::vec;
 
-use workloads::{Context, Generator, Load, Next, Workload};
+use workloads::{Context, Generator, Load, Next, Request, Workload};
 
 use nemesis::Nemesis;
 
@@ -31,7 +32,7 @@ pub struct ReadsAfterHeals {
     /// Time from which the next round may begin.
     from: Duration,
     /// Reads that are left of this round.
-    round: Option<Box<dyn Generator>>,
+    round: Option<vec::IntoIter<Request>>,
     /// True if the next operation is one of the reads.
     is_turn: bool,
 }
@@ -60,32 +61,29 @@ impl ReadsAfterHeals {
         })
     }
 
-    fn read(&mut self, context: &Context) -> Option<Next> {
+    fn read(&mut self, context: &Context) -> Option<Request> {
         if self.round.is_none() && context.time >= self.from {
             let now = self.nemesis.changes();
             if now != self.seen {
                 self.seen = now;
                 self.from = context.time + EVERY;
-                self.round = Some(self.workload.quick_reads(&self.load));
+                self.round = Some(self.workload.quick_reads(&self.load).into_iter());
             }
         }
         // The other operations go on, because reads alone leave nothing to be seen.
         self.is_turn = !self.is_turn;
-        let round = self.round.as_mut().filter(|_| self.is_turn)?;
-        match round.next(context) {
-            Next::Invoke(request) => Some(Next::Invoke(request)),
-            Next::Pending | Next::Skip | Next::Done => {
-                self.round = None;
-                None
-            }
+        let read = self.round.as_mut().filter(|_| self.is_turn)?.next();
+        if read.is_none() {
+            self.round = None;
         }
+        read
     }
 }
 
 impl Generator for ReadsAfterHeals {
     fn next(&mut self, context: &Context) -> Next {
         match self.read(context) {
-            Some(read) => read,
+            Some(read) => Next::Invoke(read),
             None => self.inner.next(context),
         }
     }

@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use smol_str::format_smolstr;
 
 use crate::allowances::Allowances;
-use crate::generator::{Context, Generator, Next, Once, Open, Request};
+use crate::generator::{Context, Generator, Next, Open, Request};
 use crate::op::Op;
 use crate::{Load, Terms, Workload};
 pub use check::{EXPIRED_HOLDER, OLD_TOKEN, TWO_HOLDERS};
@@ -97,7 +97,7 @@ impl Workload for NativeLock {
     }
 
     /// Takes an unused lock at each node, which shows that the node serves again.
-    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Vec<Request> {
         let request = |node: u16| Request {
             op: ACQUIRE.of(Holder {
                 lock: LOCKS + usize::from(node),
@@ -107,13 +107,7 @@ impl Workload for NativeLock {
             }),
             node: Some(node),
         };
-        Box::new(Once {
-            requests: (1..=load.nodes).map(request).collect(),
-        })
-    }
-
-    fn final_reads_expected(&self, load: &Load) -> u64 {
-        load.nodes.into()
+        (1..=load.nodes).map(request).collect()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -15,7 +15,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
 
 use crate::allowances::Allowances;
-use crate::generator::{Context, Generator, Next, Once, Open, Request};
+use crate::generator::{Context, Generator, Next, Open, Request};
 use crate::op::Op;
 use crate::{Load, Terms, Workload};
 pub use check::{DUPLICATE, LOST, REORDERED, UNEXPECTED};
@@ -101,14 +101,8 @@ impl Workload for NativeQueue {
     }
 
     /// Names no reads: [`crate::final_reads::FinalReads`] drains the queue.
-    fn final_reads(&self, _load: &Load) -> Box<dyn Generator> {
-        Box::new(Once {
-            requests: [].into(),
-        })
-    }
-
-    fn final_reads_expected(&self, _load: &Load) -> u64 {
-        0
+    fn final_reads(&self, _load: &Load) -> Vec<Request> {
+        Vec::new()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

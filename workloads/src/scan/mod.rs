@@ -83,12 +83,8 @@ impl Workload for Scans {
         })
     }
 
-    fn final_reads(&self, load: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, load: &Load) -> Vec<Request> {
         at_every_node([Op::Scan(range(0..END))], load)
-    }
-
-    fn final_reads_expected(&self, load: &Load) -> u64 {
-        load.nodes.into()
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

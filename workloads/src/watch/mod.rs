@@ -13,7 +13,7 @@ use checker::{AnomalyKind, Checker, Event, History, Involved, Outcome, Valid, Ve
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
-use crate::generator::Generator;
+use crate::generator::{Generator, Request};
 use crate::revisions::Renumbered;
 use crate::transactions::Transactions;
 use crate::translate::{only, undecided};
@@ -64,12 +64,8 @@ impl Workload for Watch {
         Box::new(Clients::new(settings))
     }
 
-    fn final_reads(&self, settings: &Load) -> Box<dyn Generator> {
+    fn final_reads(&self, settings: &Load) -> Vec<Request> {
         Transactions.final_reads(settings)
-    }
-
-    fn final_reads_expected(&self, settings: &Load) -> u64 {
-        Transactions.final_reads_expected(settings)
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use workloads::eventually::{Duty, Owed, Wait};
-use workloads::{Context, Load, Next, Op, Workload};
+use workloads::{Load, Op, Workload};
 
 use super::clients::Clients;
 use super::recovery::{Outcome, Recovery};
@@ -105,15 +105,8 @@ pub(super) async fn run(
 
 /// Returns a read that any client of the workload can send. `None` for a database's own queue or lock.
 fn probe(workload: &dyn Workload, load: &Load) -> Option<Op> {
-    let context = Context {
-        time: Duration::ZERO,
-        worker: 0,
-    };
-
-    match workload.final_reads(load).next(&context) {
-        Next::Invoke(request) if !request.op.may_change() => Some(request.op),
-        _ => None,
-    }
+    let first = workload.final_reads(load).into_iter().next()?;
+    Some(first.op).filter(|op| !op.may_change())
 }
 
 /// A session is to blame for its errors only if its node serves a new client.

@@ -66,7 +66,7 @@ impl MainPhase {
             is_decided: false,
             is_interrupted: testbed.stop.by_user(),
             recovers_within: cluster.profile().recovers_within,
-            planned_reads: workload.map_or(0, |workload| workload.final_reads_expected(&load)),
+            planned_reads: workload.map_or(0, |workload| workload.final_reads(&load).len() as u64),
         }
     }
 }

@@ -23,7 +23,7 @@ use records::run::run_end::{AppliedLog, Drain};
 use stdx::sync::lock;
 
 /// Most final reads that are repeated under each leader.
-const MOST_TO_REPEAT: u64 = 2000;
+const MOST_TO_REPEAT: usize = 2000;
 
 /// Record of the final reads.
 #[derive(Clone)]
@@ -73,7 +73,7 @@ pub(in crate::run) async fn run(
     };
 
     let ledger = std::mem::take(&mut *lock(clients.ledger()));
-    if ledger.keys() > MOST_TO_REPEAT as usize {
+    if ledger.keys() > MOST_TO_REPEAT {
         let keys = counted(ledger.keys(), "key");
         progress.say(&format!("reading the {keys} that clients wrote"));
     }
@@ -118,7 +118,7 @@ pub(in crate::run) async fn run(
 
     let mut count = done.reads;
     let is_cut_short = AtomicBool::new(done.is_cut_short);
-    let are_few = workload.final_reads_expected(&load) <= MOST_TO_REPEAT;
+    let are_few = workload.final_reads(&load).len() <= MOST_TO_REPEAT;
     if has_recovered && failure.is_none() && are_few && only_read(workload) && !done.is_cut_short {
         count += final_reads::under_each_leader(cluster, async || {
             let again = read(Ledger::default()).await;

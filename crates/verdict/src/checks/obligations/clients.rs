@@ -24,7 +24,7 @@ fn work(input: &Input<'_>) -> (WorkDone, Minimum) {
     let run = input.run;
     let acted = run.injections.iter().filter(|fault| fault.effect.is_some());
     let expected =
-        |workload: &dyn Workload| workload.final_reads_expected(&run.plan.for_workload());
+        |workload: &dyn Workload| workload.final_reads(&run.plan.for_workload()).len() as u64;
     let done = WorkDone {
         faults_that_acted: acted.count() as u64,
         faults_planned: run.injections.len() as u64,
