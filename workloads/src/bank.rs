@@ -10,7 +10,7 @@ use smol_str::{SmolStr, format_smolstr};
 use crate::generator::{Context, Generator, Next, Request, at_every_node};
 use crate::op::{Op, ReadWriteTxn, Step};
 use crate::translate::{Translated, translate};
-use crate::{Load, Workload, draw};
+use crate::{Load, Terms, Workload, draw};
 
 /// Workload in which each read of all accounts finds the same total. It needs snapshot isolation.
 ///
@@ -60,7 +60,7 @@ impl Workload for Bank {
         at_every_node([read(&accounts(load))], load)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Total)]
     }
 }

@@ -14,7 +14,7 @@ use crate::draw::{self, Keys};
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
 use crate::translate::{AsObject, Translated, translate};
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 
 /// Workload in which no addition may be lost or counted twice.
 ///
@@ -58,7 +58,7 @@ impl Workload for Counter {
         read_everywhere((0..settings.keys).map(key), settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(AsObject {
             name: "counter",
             kind: ModelKind::Counter,

@@ -12,7 +12,7 @@ use crate::draw;
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
 use crate::translate::undecided;
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 
 /// Workload in which a deleted key must stay deleted.
 ///
@@ -55,7 +55,7 @@ impl Workload for Delete {
         read_everywhere((0..settings.keys).map(key), settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(WithDeletes(self.name(), Linearizable::default()))]
     }
 }

@@ -28,7 +28,7 @@ use crate::draw::Keys;
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::held::Held;
 use crate::op::{LeaseAct, NO_LEASE, Op};
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 
 /// Workload in which each lease must last for its time to live after its last renewal.
 pub struct Lease;
@@ -95,7 +95,7 @@ impl Workload for Lease {
         read_everywhere(firsts, settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Held)]
     }
 }

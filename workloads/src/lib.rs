@@ -121,13 +121,13 @@ pub trait Workload: Sync {
     fn quick_reads(&self, load: &Load) -> Vec<Request> {
         self.final_reads(load)
     }
-    /// Returns the checkers for the histories of this workload.
-    fn checkers(&self) -> Vec<Box<dyn Checker>>;
-    /// Returns the checkers for a database that promises less than [`Workload::checkers`] demand, or
-    /// that others use, too.
-    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
-        self.checkers()
+    /// Returns the checkers for the histories of this workload, on the strictest terms.
+    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+        self.checkers_under(&Terms::default())
     }
+    /// Returns the checkers for a database that may promise less than [`Workload::checkers`] demand, or
+    /// that others may use, too.
+    fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>>;
     /// Returns the checkers for a database that documents some anomalies. They report only what goes beyond these.
     fn checkers_allowing(&self, terms: &Terms, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
         allowances::checkers(self, terms, allowances)

@@ -21,7 +21,7 @@ use crate::draw::Keys;
 use crate::generator::{Context, Generator, Next, Open, Request, read_everywhere};
 use crate::op::Op;
 use crate::translate::{AsObject, Translated, translate};
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 
 /// Time after which others may take a lock that was not released.
 const LEASE: Duration = Duration::from_secs(1);
@@ -86,7 +86,7 @@ impl Workload for Lock {
         read_everywhere((0..settings.keys).map(file), settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(AsObject {
             name: "lock",
             kind: ModelKind::Counter,

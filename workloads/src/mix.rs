@@ -143,10 +143,6 @@ impl Workload for Mix {
         final_reads_of(parts(settings).into_iter().take(1))
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.checkers_under(&Terms::default())
-    }
-
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
         self.checkers_allowing(terms, &Allowances::default())
     }

@@ -54,10 +54,6 @@ impl Workload for Phantom {
         at_every_node([ReadWriteTxn(vec![oldest])], load)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.checkers_under(&Terms::default())
-    }
-
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
         let promise = match terms.promise {
             Some(model) if WITH_PHANTOMS.contains(&model.name()) => Some(Model::READ_COMMITTED),

@@ -19,7 +19,7 @@ use crate::draw::Keys;
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
 use crate::translate::{AsObject, Translated, translate};
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 
 /// Workload in which each item must be taken once, in the order in which the items were put in.
 ///
@@ -72,7 +72,7 @@ impl Workload for Queue {
         read_everywhere((0..settings.keys).map(|queue| slot(queue, 0)), settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(AsObject {
             name: "queue",
             kind: ModelKind::Queue,

@@ -14,7 +14,7 @@ use crate::delete::WithDeletes;
 use crate::draw::{self, Keys};
 use crate::generator::{Context, Generator, Next, Request, read_everywhere};
 use crate::op::Op;
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 
 /// Workload in which each key must behave like a linearizable register.
 pub struct Register;
@@ -58,7 +58,7 @@ impl Workload for Register {
         read_everywhere((0..settings.keys).map(key), settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         // The writes of sequences include deletes.
         let registers = Linearizable::default();
         vec![Box::new(WithDeletes(registers.name(), registers))]

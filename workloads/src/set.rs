@@ -67,10 +67,6 @@ impl Workload for Set {
         )
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.checkers_under(&Terms::default())
-    }
-
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Elements {
             may_be_old: terms.may_be_old,

@@ -59,13 +59,9 @@ impl Workload for Transactions {
     }
 
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
-        match terms.is_shared {
-            true => vec![Box::new(Renumbered)],
-            false => self.checkers(),
+        if terms.is_shared {
+            return vec![Box::new(Renumbered)];
         }
-    }
-
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Objects {
             kind: ModelKind::Txn,
             limits: Linearizable::default().limits,

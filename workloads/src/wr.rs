@@ -33,10 +33,6 @@ impl Workload for Wr {
         final_reads(settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Isolation::default())]
-    }
-
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Isolation {
             model: terms.promise,

@@ -110,7 +110,7 @@ impl Workload for NativeLock {
         (1..=load.nodes).map(request).collect()
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(check::Exclusion {
             allows_expired_holders: true,
         })]

@@ -105,7 +105,7 @@ impl Workload for NativeQueue {
         Vec::new()
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         self.checkers_allowing(&Terms::default(), &Allowances::default())
     }
 

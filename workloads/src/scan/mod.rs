@@ -87,10 +87,6 @@ impl Workload for Scans {
         at_every_node([Op::Scan(range(0..END))], load)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        self.checkers_under(&Terms::default())
-    }
-
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
         self.checkers_allowing(terms, &Allowances::default())
     }

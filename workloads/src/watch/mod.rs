@@ -18,7 +18,7 @@ use crate::revisions::Renumbered;
 use crate::transactions::Transactions;
 use crate::translate::{only, undecided};
 use crate::violation::violation;
-use crate::{Load, Workload};
+use crate::{Load, Terms, Workload};
 use clients::Clients;
 
 /// Workload in which a watch must report every change once and in order, also if it is resumed at
@@ -68,7 +68,7 @@ impl Workload for Watch {
         Transactions.final_reads(settings)
     }
 
-    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+    fn checkers_under(&self, _terms: &Terms) -> Vec<Box<dyn Checker>> {
         vec![Box::new(Changes)]
     }
 }
