@@ -236,7 +236,10 @@ mod tests {
 
     #[test]
     fn final_reads_ask_every_lasting_key_of_every_node_once() {
-        for (workload, keys) in [(&Append as &dyn Workload, 5), (&Wr, FINAL_TOGETHER + 1)] {
+        for (workload, keys, count) in [
+            (&Append as &dyn Workload, 5, 15),
+            (&Wr, FINAL_TOGETHER + 1, 6),
+        ] {
             let settings = Load { keys, ..SETTINGS };
             let mut asked = BTreeSet::new();
             for Request { op, node } in workload.final_reads(&settings) {
@@ -252,6 +255,7 @@ mod tests {
             }
             let all = (1..=3).flat_map(|node| (0..keys).map(move |at| (Some(node), lasting(at))));
             assert_eq!(asked, all.collect());
+            assert_eq!(workload.final_reads(&settings).len(), count);
         }
     }
 

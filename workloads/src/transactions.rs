@@ -302,7 +302,7 @@ mod tests {
 
     #[test]
     fn final_reads_ask_every_key_of_every_node_once() {
-        for keys in [5, FINAL_TOGETHER + 1] {
+        for (keys, count) in [(5, 3), (FINAL_TOGETHER + 1, 6)] {
             let settings = Load { keys, ..SETTINGS };
             let mut asked = BTreeSet::new();
             for request in Transactions.final_reads(&settings) {
@@ -319,6 +319,7 @@ mod tests {
             let key = |number| format!("k{number}").into();
             let all = (1..=3).flat_map(|node| (0..keys).map(move |at| (Some(node), key(at))));
             assert_eq!(asked, all.collect());
+            assert_eq!(Transactions.final_reads(&settings).len(), count);
         }
     }
 
