@@ -47,8 +47,14 @@ impl Workload for Append {
         Box::new(Mix::new(settings, Step::Append, Some(LONGEST)))
     }
 
+    /// Returns transactions that read all lasting keys from each node.
     fn final_reads(&self, settings: &Load) -> Vec<Request> {
-        final_reads(settings)
+        let numbers: Vec<usize> = (0..settings.keys).collect();
+        let reads = |numbers: &[usize]| {
+            let keys = numbers.iter().copied().map(lasting);
+            ReadWriteTxn(keys.map(Step::Read).collect())
+        };
+        at_every_node(numbers.chunks(together(settings.keys)).map(reads), settings)
     }
 
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
@@ -70,16 +76,6 @@ fn together(keys: usize) -> usize {
         true => 1,
         false => FINAL_TOGETHER,
     }
-}
-
-/// Returns transactions that read all lasting keys from each node.
-pub(crate) fn final_reads(settings: &Load) -> Vec<Request> {
-    let numbers: Vec<usize> = (0..settings.keys).collect();
-    let reads = |numbers: &[usize]| {
-        let keys = numbers.iter().copied().map(lasting);
-        ReadWriteTxn(keys.map(Step::Read).collect())
-    };
-    at_every_node(numbers.chunks(together(settings.keys)).map(reads), settings)
 }
 
 /// Generator of random transactions. Usually half of their steps read.
@@ -176,10 +172,7 @@ impl Generator for Mix {
     fn next(&mut self, _context: &Context) -> Next {
         let count = self.rng.random_range(1..=self.length);
         let steps = (0..count).map(|_| self.step()).collect();
-        Next::Invoke(Request {
-            op: ReadWriteTxn(steps),
-            node: None,
-        })
+        Next::invoke(ReadWriteTxn(steps))
     }
 }
 

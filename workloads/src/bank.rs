@@ -1,7 +1,7 @@
 //! Workload `bank`: clients move money between accounts, and read all accounts in one transaction.
 
 use checker::invariants::{Invariant, Invariants};
-use checker::{Checker, History, Valid, Verdict};
+use checker::{Checker, History, Verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use smol_str::{SmolStr, format_smolstr};
 
 use crate::generator::{Context, Generator, Next, Request, at_every_node};
 use crate::op::{Op, ReadWriteTxn, Step};
-use crate::translate::{Translated, translate};
+use crate::translate::{Translated, translate, undecided};
 use crate::{Load, Terms, Workload, draw};
 
 /// Workload in which each read of all accounts finds the same total. It needs snapshot isolation.
@@ -84,7 +84,7 @@ impl Generator for Transfers {
                 amount: self.rng.random_range(1..=AMOUNT),
             },
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 }
 
@@ -97,18 +97,11 @@ impl Checker for Total {
     }
 
     fn check(&self, history: &History) -> Verdict {
-        let unknown = |reason: &str| Verdict {
-            checker: NAME.into(),
-            valid: Valid::Unknown,
-            summary: format!("Unknown: {reason}."),
-            violations: Vec::new(),
-            details: Value::Null,
-        };
         match as_bank(history) {
             Ok((bank, true)) => Invariants::of(Invariant::Bank { allows_debts: true }).check(&bank),
             // An empty bank has the right total, too.
-            Ok((_, false)) => unknown("no read found any money in the accounts"),
-            Err(reason) => unknown(&reason),
+            Ok((_, false)) => undecided(NAME, "no read found any money in the accounts"),
+            Err(reason) => undecided(NAME, &reason),
         }
     }
 }

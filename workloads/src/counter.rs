@@ -7,11 +7,11 @@ use checker::{Checker, Event, History, Kind};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use serde_json::{Value, json};
-use smol_str::{SmolStr, format_smolstr};
+use smol_str::SmolStr;
 
 use crate::conditions::FalseConditions;
 use crate::draw::{self, Keys};
-use crate::generator::{Context, Generator, Next, Request, read_everywhere};
+use crate::generator::{Context, Generator, Next, Request, key, read_everywhere};
 use crate::op::Op;
 use crate::translate::{AsObject, Translated, translate};
 use crate::{Load, Terms, Workload};
@@ -25,10 +25,6 @@ pub struct Counter;
 /// A value holds the sum, and below it a number that makes the value unique. So a database that
 /// confuses two writes is found out.
 pub(crate) const UNIQUE: i64 = 1_000_000_000;
-
-fn key(number: usize) -> SmolStr {
-    format_smolstr!("k{number}")
-}
 
 impl Workload for Counter {
     fn name(&self) -> &'static str {
@@ -113,7 +109,7 @@ impl Generator for Additions {
     fn next(&mut self, _context: &Context) -> Next {
         if let Some((key, old)) = self.false_conditions.due() {
             let op = self.add_one(key, old);
-            return Next::Invoke(Request { op, node: None });
+            return Next::invoke(op);
         }
 
         let key = key(self.keys.draw(&mut self.rng));
@@ -122,7 +118,7 @@ impl Generator for Additions {
             Some(old) if !only_reads => self.add_one(key, *old),
             _ => Op::Read { key },
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

@@ -6,10 +6,10 @@ use checker::linearizable::Linearizable;
 use checker::{Checker, Event, History, Kind, Verdict};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use smol_str::{SmolStr, format_smolstr};
+use smol_str::SmolStr;
 
 use crate::draw;
-use crate::generator::{Context, Generator, Next, Request, read_everywhere};
+use crate::generator::{Context, Generator, Next, Request, key, read_everywhere};
 use crate::op::Op;
 use crate::translate::undecided;
 use crate::{Load, Terms, Workload};
@@ -22,10 +22,6 @@ pub struct Delete;
 
 /// Share of the reads that ask for a key of any age. The others ask for one of the newest.
 const OLD: f64 = 0.3;
-
-fn key(number: usize) -> SmolStr {
-    format_smolstr!("k{number}")
-}
 
 impl Workload for Delete {
     fn name(&self) -> &'static str {
@@ -124,7 +120,7 @@ impl Generator for Clients {
                 value: self.fresh,
             }
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

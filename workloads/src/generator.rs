@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use checker::{Event, Kind, Process};
-use smol_str::SmolStr;
+use smol_str::{SmolStr, format_smolstr};
 
 use crate::Load;
 use crate::op::Op;
@@ -42,12 +42,24 @@ pub enum Next {
     Done,
 }
 
+impl Next {
+    /// Lets the worker run an operation at the node that it already uses.
+    pub fn invoke(op: Op) -> Next {
+        Next::Invoke(Request { op, node: None })
+    }
+}
+
 /// Source of operations.
 pub trait Generator: Send {
     /// Returns the next operation for a free worker.
     fn next(&mut self, context: &Context) -> Next;
     /// Informs the generator about an event. Most generators ignore events.
     fn update(&mut self, _event: &Event) {}
+}
+
+/// Returns the name of the key with this number.
+pub(crate) fn key(number: usize) -> SmolStr {
+    format_smolstr!("k{number}")
 }
 
 /// Returns the requests that read each key once from each node.

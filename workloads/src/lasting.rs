@@ -16,7 +16,7 @@ use crate::allowances::Allowances;
 use crate::register::Register;
 use crate::transactions::Transactions;
 use crate::translate::{only, undecided};
-use crate::{Context, Generator, Load, Next, Op, Request, Terms, Workload};
+use crate::{Context, Generator, Load, Next, Op, Terms, Workload};
 
 pub(crate) const PREFIX: &str = "lasting-";
 
@@ -111,7 +111,7 @@ impl Generator for Writes {
                 value: above + self.begun,
             }
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

@@ -231,7 +231,7 @@ impl Generator for Clients {
             Some(act) => Op::Lease { key, act },
             None => Op::Read { key },
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

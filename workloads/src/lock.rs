@@ -236,7 +236,7 @@ impl Generator for Clients {
                 op
             }
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

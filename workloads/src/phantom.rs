@@ -127,6 +127,6 @@ impl Generator for Clients {
     fn next(&mut self, _context: &Context) -> Next {
         let count = self.rng.random_range(1..=self.length);
         let op = ReadWriteTxn((0..count).map(|_| self.step()).collect());
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 }

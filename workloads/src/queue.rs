@@ -176,7 +176,7 @@ impl Generator for Clients {
         if let Some((key, old)) = self.false_conditions.due() {
             let new = self.fresh(old.is_some());
             let op = Op::Cas { key, old, new };
-            return Next::Invoke(Request { op, node: None });
+            return Next::invoke(op);
         }
 
         let queue = self.keys.draw(&mut self.rng);
@@ -199,7 +199,7 @@ impl Generator for Clients {
                 key: slot(queue, first),
             },
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

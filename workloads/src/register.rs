@@ -7,12 +7,12 @@ use checker::linearizable::Linearizable;
 use checker::{Checker, Event, Kind};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use smol_str::{SmolStr, format_smolstr};
+use smol_str::SmolStr;
 
 use crate::conditions::FalseConditions;
 use crate::delete::WithDeletes;
 use crate::draw::{self, Keys};
-use crate::generator::{Context, Generator, Next, Request, read_everywhere};
+use crate::generator::{Context, Generator, Next, Request, key, read_everywhere};
 use crate::op::Op;
 use crate::{Load, Terms, Workload};
 
@@ -21,11 +21,6 @@ pub struct Register;
 
 /// Most tries to create a key with "only if absent". Once plain writes have created all keys, that is never true again.
 const CREATIONS: u32 = 20;
-
-/// Returns the name of the key with this number.
-fn key(number: usize) -> SmolStr {
-    format_smolstr!("k{number}")
-}
 
 impl Workload for Register {
     fn name(&self) -> &'static str {
@@ -119,8 +114,7 @@ impl Mix {
 
 impl Generator for Mix {
     fn next(&mut self, _context: &Context) -> Next {
-        let op = self.draw();
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(self.draw())
     }
 
     fn update(&mut self, event: &Event) {

@@ -119,9 +119,6 @@ impl Generator for Additions {
             self.fresh += 1;
             Step::Append(key(number, *generation), self.fresh)
         };
-        Next::Invoke(Request {
-            op: ReadWriteTxn(vec![step]),
-            node: None,
-        })
+        Next::invoke(ReadWriteTxn(vec![step]))
     }
 }

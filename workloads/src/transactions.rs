@@ -10,10 +10,10 @@ use checker::models::ModelKind;
 use checker::{Checker, Event, Kind};
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
-use smol_str::{SmolStr, format_smolstr};
+use smol_str::SmolStr;
 
 use crate::draw::{self, Keys};
-use crate::generator::{Context, Generator, Next, Open, Request, at_every_node};
+use crate::generator::{Context, Generator, Next, Open, Request, at_every_node, key};
 use crate::op::{Act, Compare, ConditionalTxn, Got, Transaction};
 use crate::revisions::Renumbered;
 use crate::{Load, Terms, Workload};
@@ -27,10 +27,6 @@ const TOGETHER: usize = 3;
 
 /// Maximum number of keys in one final read. Databases limit the length of a transaction.
 const FINAL_TOGETHER: usize = 32;
-
-fn key(number: usize) -> SmolStr {
-    format_smolstr!("k{number}")
-}
 
 impl Workload for Transactions {
     fn name(&self) -> &'static str {
@@ -205,10 +201,7 @@ impl Generator for Mix {
     fn next(&mut self, _context: &Context) -> Next {
         let asked = self.draw();
         self.open.ask(asked.clone());
-        Next::Invoke(Request {
-            op: ConditionalTxn(asked),
-            node: None,
-        })
+        Next::invoke(ConditionalTxn(asked))
     }
 
     fn update(&mut self, event: &Event) {

@@ -1,15 +1,14 @@
 //! Workload `wr`: transactions that write registers and read them. No value is written twice.
 
 use checker::Checker;
-use checker::isolation::Isolation;
 
-use crate::append::{Mix, final_reads};
+use crate::append::{Append, Mix};
 use crate::generator::{Generator, Request};
 use crate::op::Step;
 use crate::{Load, Terms, Workload};
 
 /// Workload in which transactions on registers must take effect one after the other, in real time.
-/// A read shows only one value, so the check finds less than that of [`crate::append::Append`].
+/// A read shows only one value, so the check finds less than that of [`Append`].
 pub struct Wr;
 
 impl Workload for Wr {
@@ -30,13 +29,10 @@ impl Workload for Wr {
     }
 
     fn final_reads(&self, settings: &Load) -> Vec<Request> {
-        final_reads(settings)
+        Append.final_reads(settings)
     }
 
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Isolation {
-            model: terms.promise,
-            ..Isolation::default()
-        })]
+        Append.checkers_under(terms)
     }
 }

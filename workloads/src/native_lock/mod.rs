@@ -167,10 +167,7 @@ impl Generator for Clients {
             }
         };
         self.open.ask((context.worker, holder));
-        Next::Invoke(Request {
-            op: act.of(holder),
-            node: None,
-        })
+        Next::invoke(act.of(holder))
     }
 
     fn update(&mut self, event: &Event) {

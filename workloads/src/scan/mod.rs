@@ -159,7 +159,7 @@ impl Generator for Clients {
         } else {
             self.change()
         };
-        Next::Invoke(Request { op, node: None })
+        Next::invoke(op)
     }
 
     fn update(&mut self, event: &Event) {

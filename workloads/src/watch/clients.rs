@@ -187,7 +187,7 @@ impl Generator for Clients {
                 then: self.write(),
                 ..Transaction::default()
             });
-            return Next::Invoke(Request { op, node: None });
+            return Next::invoke(op);
         };
 
         self.open.ask(Call::Watch { worker, from });

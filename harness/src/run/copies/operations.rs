@@ -6,7 +6,7 @@ use std::time::Instant;
 use checker::{Event, Kind, Process};
 use smol_str::{SmolStr, format_smolstr};
 use workloads::ledger::{self, Effect, Ledger};
-use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Request, Step, lasting, native_queue};
+use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Step, lasting, native_queue};
 
 use records::plan::Plan;
 use records::run::old_data::OldKey;
@@ -245,11 +245,7 @@ impl Generator for Once {
         if !self.failed.is_empty() || self.until.is_some_and(|until| Instant::now() > until) {
             return Next::Done;
         }
-        let request = self
-            .operations
-            .pop_front()
-            .map(|op| Request { op, node: None });
-        request.map_or(Next::Done, Next::Invoke)
+        self.operations.pop_front().map_or(Next::Done, Next::invoke)
     }
 
     fn update(&mut self, event: &Event) {
