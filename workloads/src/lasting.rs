@@ -125,17 +125,8 @@ impl Generator for Writes {
     }
 }
 
-/// Returns the checkers of a workload for a history that also has lasting writes.
-pub fn checkers(
-    workload: &dyn Workload,
-    terms: &Terms,
-    allowances: &Allowances,
-) -> Vec<Box<dyn Checker>> {
-    let own = workload.checkers_allowing(terms, allowances);
-    beside_checkers(own, workload, terms, allowances)
-}
-
-/// Does the same for checkers of the workload that the caller has chosen.
+/// Returns the checkers of a workload for a history that also has lasting writes. `own` are those for its other
+/// operations.
 pub fn beside_checkers(
     own: Vec<Box<dyn Checker>>,
     workload: &dyn Workload,

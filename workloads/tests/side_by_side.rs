@@ -3,8 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use checker::{History, Kind, Valid};
+use workloads::allowances::Allowances;
 use workloads::ledger::Ledger;
-use workloads::{Workload, lasting, mix::Mix, register::Register};
+use workloads::{Terms, Workload, lasting, mix::Mix, register::Register};
 
 use crate::memory::database::Mistake;
 use crate::memory::{self, World};
@@ -17,7 +18,10 @@ fn with_lasting_writes(mistake: Mistake, seed: u64) -> World {
 }
 
 fn verdict(workload: &dyn Workload, history: &History) -> Valid {
-    lasting::checkers(workload, &Default::default(), &Default::default())[0]
+    let (terms, allowances) = (Terms::default(), Allowances::default());
+    let own = workload.checkers_allowing(&terms, &allowances);
+
+    lasting::beside_checkers(own, workload, &terms, &allowances)[0]
         .check(history)
         .valid
 }
