@@ -17,11 +17,13 @@ use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Request};
 
 use crate::run::histogram::Histogram;
 use crate::run::worker::{Done, Job};
+use cluster::Cluster;
 use cluster::deployment::Pinning;
 use cluster::health::orders::{self, Order};
 use nemesis::Note;
 use records::node::NodeId;
-use records::run::calls::{self, CallValue};
+use records::plan::Plan;
+use records::run::calls::{self, CallValue, CommandLoad};
 use records::run::history::{OPEN_LOOP, Recorder};
 use stdx::clock::nanos;
 
@@ -145,20 +147,23 @@ pub struct Interpreter {
     pending: bool,
     /// Number of bursts so far. `None` if operations are evenly spaced.
     bursts: Option<usize>,
-    /// True if each process must be one session of the database.
+    /// True if each process must be one session of the database. An operation then gets a new process number unless it
+    /// certainly continues the session of its worker.
     has_sessions: bool,
-    /// `None` unless the disks are recorded.
+    /// The recording in which each invocation is marked. `None` unless the disks are recorded.
     disks: Option<Arc<recording::Recorder>>,
 }
 
 impl Interpreter {
-    /// Creates an interpreter. `workers` has the job channel of each worker, and the
-    /// way in which it chooses nodes.
+    /// Creates an interpreter. `workers` has the job channel of each worker, and the way in which it chooses nodes.
+    ///
+    /// Only the first workers run the load. The cluster's observers follow, whose pace the generator sets, whatever the
+    /// rate is. The others stay in reserve for ordered operations.
     pub fn new(
-        began: Instant,
+        plan: &Plan,
+        cluster: &Cluster,
         recorder: Recorder,
         workers: Vec<(mpsc::UnboundedSender<Job>, Pinning)>,
-        call_slots: usize,
         totals: Arc<Totals>,
     ) -> Interpreter {
         let worker = |(number, (jobs, pinning)): (usize, (_, Pinning))| Worker {
@@ -171,14 +176,20 @@ impl Interpreter {
             open: None,
         };
         let workers: Vec<Worker> = workers.into_iter().enumerate().map(worker).collect();
-        let free = (0..workers.len()).collect();
+
+        let first_reserve = workers.len().min(plan.stimulus.concurrency);
+        let observers = cluster.serving().observers().count();
+        let commands = plan.stimulus.commands.as_ref();
+        // A closed loop then sends its operations in bursts, at the same mean rate.
+        let has_bursts = plan.is_aimed() && cluster.protocols().white_box.is_none();
+
         Interpreter {
-            began,
+            began: cluster.began(),
             recorder,
-            first_reserve: workers.len(),
-            observers: 0,
+            first_reserve,
+            observers,
             callers: (workers.len() as u64..)
-                .take(call_slots)
+                .take(commands.map_or(0, CommandLoad::slots))
                 .map(|process| Caller {
                     process,
                     since: Duration::ZERO,
@@ -186,52 +197,18 @@ impl Interpreter {
                 })
                 .collect(),
             workers,
-            free,
+            free: (0..first_reserve).collect(),
             ordered: VecDeque::new(),
             totals,
             phase: None,
-            slot: began,
+            slot: cluster.began(),
             pending: false,
-            bursts: None,
-            has_sessions: false,
-            disks: None,
+            bursts: has_bursts.then_some(0),
+            has_sessions: plan.checks_sessions(),
+            disks: cluster
+                .recording()
+                .map(|recording| recording.recorder().clone()),
         }
-    }
-
-    /// Lets only the first `count` workers run the load, and keeps the others in reserve for ordered operations.
-    #[must_use]
-    pub fn with_concurrency(mut self, count: usize) -> Interpreter {
-        self.free.truncate(count);
-        self.first_reserve = self.free.len();
-        self
-    }
-
-    /// Makes observers of the first `count` workers of the reserve. The generator sets their pace, whatever the rate is.
-    #[must_use]
-    pub fn with_observers(mut self, count: usize) -> Interpreter {
-        self.observers = count;
-        self
-    }
-
-    /// Lets a closed loop send its operations in bursts, at the same mean rate.
-    #[must_use]
-    pub fn with_bursts(mut self, has_bursts: bool) -> Interpreter {
-        self.bursts = has_bursts.then_some(0);
-        self
-    }
-
-    /// Gives an operation a new process number unless it certainly continues the session of its worker.
-    #[must_use]
-    pub fn with_sessions(mut self, has_sessions: bool) -> Interpreter {
-        self.has_sessions = has_sessions;
-        self
-    }
-
-    /// Marks each invocation in the recording of the disks.
-    #[must_use]
-    pub fn with_disks(mut self, disks: Option<Arc<recording::Recorder>>) -> Interpreter {
-        self.disks = disks;
-        self
     }
 
     /// Records events until the channel `phases` closes. Returns the recorder.

@@ -24,7 +24,6 @@ use cluster::health::orders::{READERS_PER_NODE, SPARE_WRITERS};
 use console::exit::{self, Error};
 use nemesis::Note;
 use records::node::NodeId;
-use records::run::calls::CommandLoad;
 use records::run::history::Recorder;
 use stdx::sync::lock;
 
@@ -111,21 +110,8 @@ impl Clients {
         let workers = start_workers(testbed, runtime, done).await;
 
         let recorder = Recorder::create(testbed.directory)?;
-        let commands = plan.stimulus.commands.as_ref();
-        let slots = commands.map_or(0, CommandLoad::slots);
         let totals = Arc::new(Totals::default());
-        let has_bursts = plan.is_aimed() && cluster.protocols().white_box.is_none();
-        let interpreter =
-            Interpreter::new(cluster.began(), recorder, workers, slots, totals.clone())
-                .with_concurrency(plan.stimulus.concurrency)
-                .with_observers(cluster.serving().observers().count())
-                .with_bursts(has_bursts)
-                .with_sessions(plan.checks_sessions())
-                .with_disks(
-                    cluster
-                        .recording()
-                        .map(|recording| recording.recorder().clone()),
-                );
+        let interpreter = Interpreter::new(plan, cluster, recorder, workers, totals.clone());
 
         let (phases, phases_in) = mpsc::unbounded_channel();
         let (notes, notes_in) = mpsc::unbounded_channel();
