@@ -455,19 +455,13 @@ impl Interpreter {
         } else {
             worker.process
         };
+        let client = Process::Client(process);
         let event = Event {
-            index: 0,
             time,
-            process: Process::Client(process),
-            kind: Kind::Invoke,
-            f: op.f().into(),
             key: op.key().cloned(),
-            value: op.value(),
-            error: None,
             node: Some(asked.to_smolstr()),
-            current: None,
-            entry: None,
             is_final: phase.is_final,
+            ..Event::new(0, client, Kind::Invoke, op.f(), op.value())
         };
         let event = self.recorder.append(event, None);
         phase.generator.update(&event);
@@ -604,18 +598,8 @@ impl Interpreter {
 
     fn note(&mut self, note: Note) {
         let event = Event {
-            index: 0,
             time: self.now(),
-            process: Process::Nemesis,
-            kind: Kind::Info,
-            f: note.f,
-            key: None,
-            value: note.value,
-            error: None,
-            node: None,
-            current: None,
-            entry: None,
-            is_final: false,
+            ..Event::new(0, Process::Nemesis, Kind::Info, &note.f, note.value)
         };
         self.recorder.append(event, None);
     }
