@@ -212,27 +212,11 @@ impl Clients {
         pace: Pace,
         stopped: watch::Receiver<bool>,
     ) -> oneshot::Receiver<()> {
-        let (finished, is_finished) = oneshot::channel();
         let Some(load) = self.load.get() else {
-            return is_finished;
+            return oneshot::channel().1;
         };
-        let rate = match pace {
-            Pace::Unlimited => 0.0,
-            Pace::ClosedLoop { rate } | Pace::OpenLoop { rate } => rate,
-        };
-
-        let _ = self.phases.send(Phase {
-            generator: Box::new(Stoppable {
-                inner: Box::new(Shared(load.clone())),
-                stopped,
-            }),
-            until,
-            rate,
-            is_open: matches!(pace, Pace::OpenLoop { .. }),
-            is_final: false,
-            finished,
-        });
-        is_finished
+        let inner = Box::new(Shared(load.clone()));
+        self.begin(Box::new(Stoppable { inner, stopped }), until, pace, false)
     }
 
     /// Executes all operations of a generator as final reads, without a rate limit.
@@ -250,19 +234,36 @@ impl Clients {
     }
 
     async fn run_to_end(&self, generator: Box<dyn Generator>, is_final: bool) {
+        let generator = Box::new(Continued {
+            inner: generator,
+            earlier_events: self.earlier_events,
+        });
+        let _ = self.begin(generator, None, Pace::Unlimited, is_final).await;
+    }
+
+    /// Hands a phase to the interpreter. The result is ready when that phase is over, and no operation is open.
+    fn begin(
+        &self,
+        generator: Box<dyn Generator>,
+        until: Option<Instant>,
+        pace: Pace,
+        is_final: bool,
+    ) -> oneshot::Receiver<()> {
+        let rate = match pace {
+            Pace::Unlimited => 0.0,
+            Pace::ClosedLoop { rate } | Pace::OpenLoop { rate } => rate,
+        };
+
         let (finished, is_finished) = oneshot::channel();
         let _ = self.phases.send(Phase {
-            generator: Box::new(Continued {
-                inner: generator,
-                earlier_events: self.earlier_events,
-            }),
-            until: None,
-            rate: 0.0,
-            is_open: false,
+            generator,
+            until,
+            rate,
+            is_open: matches!(pace, Pace::OpenLoop { .. }),
             is_final,
             finished,
         });
-        let _ = is_finished.await;
+        is_finished
     }
 
     /// Ends the interpreter, and returns its recorder.
