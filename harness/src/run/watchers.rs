@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use sandbox::descriptors;
 use sandbox::process::Thread;
-use tokio::task::JoinHandle;
+use tokio::task::JoinSet;
 
 use cluster::Cluster;
 use cluster::health::monitor;
@@ -22,9 +22,9 @@ use stdx::clock::nanos;
 
 /// Tasks that watch a run. They end when this is dropped.
 pub struct Watchers {
-    of_statuses: Vec<JoinHandle<()>>,
-    of_nodes: Vec<JoinHandle<()>>,
-    of_long_logs: JoinHandle<()>,
+    of_statuses: JoinSet<()>,
+    of_nodes: JoinSet<()>,
+    _of_long_logs: JoinSet<()>,
     messages: Arc<Lines>,
     of_harness: Option<scheduling_gaps::Watch>,
 }
@@ -44,30 +44,33 @@ impl Watchers {
             .nodes()
             .into_iter()
             .map(|node| monitor::ask(cluster.clone(), node, status_interval));
+        let of_statuses = JoinSet::from_iter(asks);
+
+        let mut of_nodes = JoinSet::new();
+        of_nodes.spawn(monitor::read(cluster.clone()));
+        of_nodes.spawn(watch_own_disks(cluster.clone()));
+        of_nodes.spawn(actions::tend(cluster.clone()));
+        of_nodes.spawn(write_messages(cluster.clone(), messages.clone()));
+
         Ok(Watchers {
-            of_statuses: asks.map(tokio::spawn).collect(),
-            of_nodes: vec![
-                tokio::spawn(monitor::read(cluster.clone())),
-                tokio::spawn(watch_own_disks(cluster.clone())),
-                tokio::spawn(actions::tend(cluster.clone())),
-                tokio::spawn(write_messages(cluster.clone(), messages.clone())),
-            ],
-            of_long_logs: tokio::spawn(monitor::trim_logs(cluster.clone())),
+            of_statuses,
+            of_nodes,
+            _of_long_logs: JoinSet::from_iter([monitor::trim_logs(cluster.clone())]),
             messages,
             of_harness: Some(watch_stalls(cluster)?),
         })
     }
 
     /// Asks no node for its status any more.
-    pub fn stop_asking(&self) {
-        self.of_statuses.iter().for_each(JoinHandle::abort);
+    pub fn stop_asking(&mut self) {
+        self.of_statuses.abort_all();
     }
 
     /// Records the last log lines and messages, and then leaves the nodes alone. Their logs still keep to their size limit.
     pub async fn stop_recording(&mut self) {
         tokio::time::sleep(LISTEN_RARELY + monitor::READ_EVERY).await;
         self.stop_asking();
-        self.of_nodes.iter().for_each(JoinHandle::abort);
+        self.of_nodes.abort_all();
         self.of_harness = None;
     }
 
@@ -79,14 +82,6 @@ impl Watchers {
     pub async fn finish(mut self) -> Result<(), Error> {
         self.stop_recording().await;
         self.messages.check()
-    }
-}
-
-impl Drop for Watchers {
-    fn drop(&mut self) {
-        self.stop_asking();
-        self.of_nodes.iter().for_each(JoinHandle::abort);
-        self.of_long_logs.abort();
     }
 }
 
