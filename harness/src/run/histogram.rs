@@ -22,12 +22,6 @@ impl Default for Histogram {
     }
 }
 
-impl Default for Counted {
-    fn default() -> Counted {
-        Counted([0; BUCKETS])
-    }
-}
-
 impl Histogram {
     /// Counts a duration, given in nanoseconds. O(1), without a lock.
     pub fn add(&self, ns: u64) {
@@ -38,11 +32,7 @@ impl Histogram {
 
     /// Returns a copy of the counts so far.
     pub fn counted(&self) -> Counted {
-        let mut counted = Counted::default();
-        for (count, bucket) in counted.0.iter_mut().zip(&self.0) {
-            *count = bucket.load(Relaxed);
-        }
-        counted
+        Counted(self.0.each_ref().map(|bucket| bucket.load(Relaxed)))
     }
 }
 

@@ -138,7 +138,7 @@ impl Progress {
     pub fn line(&self, text: &str) {
         let message = json!({"type": "said", "text": text});
         if self.style == Style::JsonLines {
-            self.print(&message);
+            stdout::json(&message);
         } else {
             let mut shown = lock(&self.shown);
             let mut stderr = std::io::stderr().lock();
@@ -175,7 +175,7 @@ impl Progress {
         message["type"] = json!("moment");
         match self.style {
             Style::Quiet => {}
-            Style::JsonLines => self.print(&message),
+            Style::JsonLines => stdout::json(&message),
             Style::People if !self.terminal => {
                 // With a live page, snapshots come more often than a log needs them.
                 let mut shown = lock(&self.shown);
@@ -233,7 +233,7 @@ impl Progress {
         let mut message = verdict.clone();
         message["type"] = json!("verdict");
         if self.style == Style::JsonLines {
-            self.print(&message);
+            stdout::json(&message);
         }
         self.send(message);
     }
@@ -258,10 +258,6 @@ impl Progress {
         }
         // The send fails if there is no listener. That is no error.
         let _ = self.listeners.send(message);
-    }
-
-    fn print(&self, message: &Value) {
-        stdout::json(message);
     }
 }
 
