@@ -328,7 +328,7 @@ fn faults_in_words(specs: &[FaultSpec]) -> Vec<String> {
 }
 
 /// Describes what the swarm drew, in two lines: the run, and the flags of the nodes.
-pub fn in_words(plan: &Plan) -> [String; 2] {
+fn in_words(plan: &Plan) -> [String; 2] {
     let faults = faults_in_words(&plan.stimulus.specs);
     let load = &plan.stimulus.load;
     let mut words = format!(
@@ -366,11 +366,11 @@ pub fn in_words(plan: &Plan) -> [String; 2] {
         }
     }
     let interval = plan.stimulus.interval.as_secs_f64();
-    words += &match &plan.stimulus.schedule_name {
-        None if faults.is_empty() => "; no faults".into(),
-        Some(name) => format!("; the schedule {name} at the interval {interval} s"),
-        None => format!("; {} every {interval:.2} s", faults.join(" + ")),
-    };
+    if faults.is_empty() {
+        words += "; no faults";
+    } else {
+        words += &format!("; {} every {interval:.2} s", faults.join(" + "));
+    }
     words += &format!("; seed {}", plan.stimulus.seed);
     let settings = plan
         .settings()

@@ -140,15 +140,10 @@ fn drawn(plan: &Plan, record: &Record) -> String {
 
 /// Names the lane and the deck of an episode, which may have dozens of faults. The survey has no deck.
 fn faults(plan: &Plan, record: &Record) -> String {
-    if let Some(dealt) = &record.dealt {
-        return format!("{}/{}", dealt.name.lane, dealt.name.deck);
-    }
-
-    let stimulus = &plan.stimulus;
-    match &stimulus.schedule_name {
-        Some(name) => format!("the schedule {name}"),
-        None if stimulus.nemesis.is_empty() => "no faults".into(),
-        None => stimulus.nemesis.join(" + "),
+    match &record.dealt {
+        Some(dealt) => format!("{}/{}", dealt.name.lane, dealt.name.deck),
+        None if plan.stimulus.nemesis.is_empty() => "no faults".into(),
+        None => plan.stimulus.nemesis.join(" + "),
     }
 }
 

@@ -52,8 +52,6 @@ pub struct Finding {
     pub what: String,
     /// The same as a value.
     pub failure: Failure,
-    /// Named schedule that the episode followed.
-    pub schedule: Option<String>,
     /// Time in seconds until the end of the episode.
     pub after_s: f64,
     /// Folder of the episode.

@@ -94,12 +94,6 @@ impl Bug {
         self.shows_in(&finding.failure)
     }
 
-    /// Returns true if it is this bug, and no schedule that was written for it has led there.
-    pub(super) fn is_blindly(&self, finding: &Finding) -> bool {
-        let flag = (finding.schedule.as_ref()).map(|name| format!("--schedule={name}"));
-        self.is(finding) && flag.is_none_or(|flag| !self.aimed.contains(&flag))
-    }
-
     /// Returns the name of the hunt with the flags that were written for it.
     pub(super) fn aimed_name(&self) -> String {
         format!("{}, aimed", self.name)
@@ -251,30 +245,16 @@ pub(super) fn hunts(bugs: &[Bug], args: &RecallArgs) -> Result<Vec<Hunt>, Error>
 }
 
 #[test]
-fn a_schedule_that_was_written_for_a_bug_does_not_find_it_blindly() {
+fn a_failure_of_another_class_is_another_bug() {
+    use verdict::failures::Class;
+
     let folder = cluster::os::build::sources().join("bugs");
     assert!(read(&folder, &[]).unwrap().len() >= 10);
     let bug = read(&folder, &["etcd-20418".into()]).unwrap().remove(0);
-    let finding = |failure: &Failure, schedule: &str| Finding {
-        incident: None,
-        failure: failure.clone(),
-        what: String::new(),
-        schedule: Some(schedule.into()),
-        after_s: 1.0,
-        run: String::new(),
-    };
-    let stale = &Failure::example(
-        verdict::failures::Class::Anomaly,
-        checker::AnomalyKind::StaleRead.name(),
-    );
-    assert!(bug.is_blindly(&finding(stale, "amnesia")));
-    assert!(
-        bug.is(&finding(stale, "stale-reader")) && !bug.is_blindly(&finding(stale, "stale-reader"))
-    );
-    assert!(!bug.is(&finding(
-        &Failure::example(verdict::failures::Class::Crash, "panic"),
-        "amnesia"
-    )));
+
+    let stale = Failure::example(Class::Anomaly, checker::AnomalyKind::StaleRead.name());
+    assert!(bug.shows_in(&stale));
+    assert!(!bug.shows_in(&Failure::example(Class::Crash, "panic")));
 }
 
 #[test]

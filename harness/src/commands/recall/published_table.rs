@@ -16,16 +16,9 @@ pub(super) fn markdown(bugs: &[Bug], tries: &[Try]) -> (String, bool) {
         let (mut rows, mut all, mut tried, mut found) = (String::new(), 0, 0, 0);
         for bug in bugs.iter().filter(|bug| bug.documented == documented) {
             let swarms = of(bug.affected.name());
-            let blind = times(&swarms, |finding| bug.is_blindly(finding));
-            // The swarm may have drawn the schedule that was written for the bug.
-            let by_schedule = times(&swarms, |finding| {
-                bug.is(finding) && !bug.is_blindly(finding)
-            });
+            let blind = times(&swarms, |finding| bug.is(finding));
             let written = of(bug.aimed_name());
-            let aimed = match written.is_empty() && !by_schedule.is_empty() {
-                true => rate(&by_schedule, &swarms),
-                false => rate(&times(&written, |finding| bug.is(finding)), &written),
-            };
+            let aimed = rate(&times(&written, |finding| bug.is(finding)), &written);
             let control = bug
                 .control
                 .as_ref()
@@ -100,7 +93,7 @@ fn finds(bugs: &[Bug], tries: &[Try], out: &mut String) {
     let before = out.len();
     for bug in bugs {
         for one in tries.iter().filter(|one| one.bug == bug.affected.name()) {
-            let found = one.findings.iter().find(|finding| bug.is_blindly(finding));
+            let found = one.findings.iter().find(|finding| bug.is(finding));
             if let Some(Finding {
                 after_s,
                 incident: Some(incident),

@@ -56,9 +56,7 @@ impl Goal {
         match self {
             Goal::SeenByClients => one.clients_s.is_some(),
             Goal::AnyFailure => one.found_s().is_some(),
-            Goal::Published(bugs) => bugs
-                .iter()
-                .all(|bug| findings().any(|one| bug.is_blindly(one))),
+            Goal::Published(bugs) => bugs.iter().all(|bug| findings().any(|one| bug.is(one))),
             Goal::Aimed(bug) => findings().any(|one| bug.is(one)),
             Goal::Nothing => false,
         }
@@ -201,7 +199,7 @@ impl Observer for Search<'_> {
         job.options.plan.stimulus.stop_on_evidence = self.so_far.inside_s.is_none();
     }
 
-    fn ended(&mut self, job: &Job, record: Record, outcome: &Outcome) -> Result<(), Error> {
+    fn ended(&mut self, _: &Job, record: Record, outcome: &Outcome) -> Result<(), Error> {
         let directory = &outcome.folder;
         if self.so_far.episodes == 0 && !record.has_worked() && !outcome.interrupted {
             stdout::complain(&format!(
@@ -224,7 +222,7 @@ impl Observer for Search<'_> {
         }
 
         let before = self.so_far.findings.len();
-        add(&mut self.so_far, job, record, outcome);
+        add(&mut self.so_far, record, outcome);
         let new = &mut self.so_far.findings[before..];
         if new.is_empty() || outcome.interrupted {
             return files::remove(directory).map_err(|error| cannot_write(directory, &error));
@@ -265,7 +263,7 @@ fn is_unrelated(record: &Record, directory: &Path) -> bool {
 }
 
 /// Adds what an episode found.
-fn add(so_far: &mut Try, job: &Job, record: Record, outcome: &Outcome) {
+fn add(so_far: &mut Try, record: Record, outcome: &Outcome) {
     so_far.episodes += 1;
     so_far.spent_s = record.worked_s;
     so_far.fired |= recall::has_fired(&outcome.folder);
@@ -292,19 +290,15 @@ fn add(so_far: &mut Try, job: &Job, record: Record, outcome: &Outcome) {
     }
 
     let run = record.run.unwrap_or_default();
-    let schedule = &job.options.plan.stimulus.schedule_name;
     for failure in record.failures {
         let names = names_of(&failure);
         let what = names.first().cloned().unwrap_or_default();
-        let is_same = |earlier: &Finding| {
-            earlier.schedule == *schedule && names_of(&earlier.failure) == names
-        };
+        let is_same = |earlier: &Finding| names_of(&earlier.failure) == names;
 
         if !so_far.findings.iter().any(is_same) {
             so_far.findings.push(Finding {
                 what,
                 failure,
-                schedule: schedule.clone(),
                 after_s: record.worked_s,
                 run: run.clone(),
                 incident: None,
