@@ -17,7 +17,7 @@ use records::run::run_end::{AppliedLog, MachineTrouble, RunEnd};
 use stdx::clock::nanos;
 
 /// The records that the phases of one cluster have returned so far, in their order.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(in crate::run) struct PhaseRecords {
     pub(in crate::run) main: MainPhase,
     /// `None` if the verdict was decided before it.
@@ -43,19 +43,7 @@ impl PhaseRecords {
     pub(in crate::run) fn after(main: MainPhase) -> PhaseRecords {
         PhaseRecords {
             main,
-            recovery: None,
-            journal: None,
-            operator_failed: None,
-            reads: Reads::NotReached,
-            applied_logs: None,
-            checks: BTreeMap::new(),
-            old_data: None,
-            commands: Commands::default(),
-            not_tested: Vec::new(),
-            logs: Logs::default(),
-            is_interrupted: false,
-            description: Description::default(),
-            integrity: Integrity::default(),
+            ..PhaseRecords::default()
         }
     }
 

@@ -36,7 +36,7 @@ const LONGEST_TAIL: Duration = Duration::from_secs(10);
 pub(super) const LAST_WORDS: Duration = Duration::from_millis(200);
 
 /// Record of the main phase: when it ended, and what the cluster owes from then on.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(in crate::run) struct MainPhase {
     /// The machine's monotonic clock when the cluster began.
     pub(in crate::run) began_monotonic_ns: u64,

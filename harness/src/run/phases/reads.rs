@@ -26,9 +26,10 @@ use stdx::sync::lock;
 const MOST_TO_REPEAT: usize = 2000;
 
 /// Record of the final reads.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(in crate::run) enum Reads {
     /// The verdict was decided before them.
+    #[default]
     NotReached,
     /// They would have proved nothing.
     Skipped,
