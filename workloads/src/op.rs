@@ -322,53 +322,40 @@ impl Op {
     }
 
     /// Returns the same operation on keys whose names begin with `prefix`.
-    pub(crate) fn below(self, prefix: &str) -> Op {
-        let below = |key: SmolStr| format_smolstr!("{prefix}{key}");
-        let compare = |compare| match compare {
-            Compare::Value(key, value) => Compare::Value(below(key), value),
-            Compare::Revision(key, revision) => Compare::Revision(below(key), revision),
-        };
-        let act = |act| match act {
-            Act::Get(key) => Act::Get(below(key)),
-            Act::Put(key, value) => Act::Put(below(key), value),
-            Act::Delete(key) => Act::Delete(below(key)),
-        };
-        let step = |step| match step {
-            Step::Read(key) => Step::Read(below(key)),
-            Step::Write(key, value) => Step::Write(below(key), value),
-            Step::Append(key, value) => Step::Append(below(key), value),
-            Step::Scan(range) => Step::Scan(below(range.start)..below(range.end)),
-        };
-        match self {
-            Op::Read { key } => Op::Read { key: below(key) },
-            Op::Delete { key } => Op::Delete { key: below(key) },
-            Op::Scan(range) => Op::Scan(below(range.start)..below(range.end)),
-            Op::Write { key, value } => Op::Write {
-                key: below(key),
-                value,
-            },
-            Op::Cas { key, old, new } => Op::Cas {
-                key: below(key),
-                old,
-                new,
-            },
-            ConditionalTxn(asked) => ConditionalTxn(Transaction {
-                compares: asked.compares.into_iter().map(compare).collect(),
-                then: asked.then.into_iter().map(act).collect(),
-                otherwise: asked.otherwise.into_iter().map(act).collect(),
-            }),
-            ReadWriteTxn(steps) => ReadWriteTxn(steps.into_iter().map(step).collect()),
-            Op::Watch { prefix, from } => Op::Watch {
-                prefix: below(prefix),
-                from,
-            },
+    pub(crate) fn below(mut self, prefix: &str) -> Op {
+        let rename = |key: &mut SmolStr| *key = format_smolstr!("{prefix}{key}");
+
+        match &mut self {
+            Op::Read { key }
+            | Op::Write { key, .. }
+            | Op::Cas { key, .. }
+            | Op::Delete { key }
+            | Op::Lease { key, .. }
+            | Op::Watch { prefix: key, .. } => rename(key),
+            Op::Scan(KeyRange { start, end }) => [start, end].into_iter().for_each(rename),
+            ConditionalTxn(asked) => {
+                for Compare::Value(key, _) | Compare::Revision(key, _) in &mut asked.compares {
+                    rename(key);
+                }
+                let acts = asked.then.iter_mut().chain(&mut asked.otherwise);
+                for Act::Get(key) | Act::Put(key, _) | Act::Delete(key) in acts {
+                    rename(key);
+                }
+            }
+            ReadWriteTxn(steps) => {
+                for step in steps {
+                    match step {
+                        Step::Read(key) | Step::Write(key, _) | Step::Append(key, _) => rename(key),
+                        Step::Scan(KeyRange { start, end }) => {
+                            [start, end].into_iter().for_each(rename)
+                        }
+                    }
+                }
+            }
             // They are no part of a mix.
-            Op::Queue { .. } | Op::Lock { .. } | Op::Transfer { .. } => self,
-            Op::Lease { key, act } => Op::Lease {
-                key: below(key),
-                act,
-            },
+            Op::Queue { .. } | Op::Lock { .. } | Op::Transfer { .. } => {}
         }
+        self
     }
 
     /// Returns true if the operation can change data. If the reply to such an operation is lost,
