@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::{Family, POWER_LOSS};
+use super::Family;
 use crate::run::injection::Injection;
 use crate::run::observation::{Harm, Observation};
 
@@ -15,19 +15,6 @@ pub fn cuts_ns(injections: &[Injection]) -> impl Iterator<Item = Range<u64>> {
     };
     (injections.iter().filter(cuts))
         .filter_map(|injection| Some(injection.injected_ns?[0]..injection.healed_ns?[1]))
-}
-
-/// Returns whether a recorded fault took the power of the nodes that it ended.
-pub fn took_power(injection: &Injection) -> bool {
-    let parameters = &injection.parameters;
-    let has_loss = matches!(
-        parameters["loss"].as_str(),
-        Some("" | "all" | "some" | "torn")
-    );
-
-    has_loss
-        || parameters["means"] == POWER_LOSS.name
-        || injection.acts_as.contains(POWER_LOSS.name)
 }
 
 /// Returns true if a fault may have left damage on this node, or on any for `None`. A node can copy it before the heal.

@@ -13,7 +13,7 @@ use workloads::observers::Observers;
 
 use crate::plan::{Plan, Stimulus};
 
-pub use injected::{DamagedFile, cuts_ns, damaged_files, may_have_damaged, took_power};
+pub use injected::{DamagedFile, cuts_ns, damaged_files, may_have_damaged};
 pub use kinds::{Capability, Family, Hatch, Power, Reported};
 pub use table::*;
 
