@@ -81,20 +81,17 @@ impl Kinds {
                 *known.reached.entry(phase).or_default() += times;
             }
         }
-        for (request, count) in other.requests {
-            *self.requests.entry(request).or_default() += count;
-        }
-        for (task, count) in other.tasks {
-            *self.tasks.entry(task).or_default() += count;
-        }
-        for (key, count) in other.damage {
-            *self.damage.entry(key).or_default() += count;
-        }
-        for (kind, count) in other.states {
-            *self.states.entry(kind).or_default() += count;
-        }
-        for (step, count) in other.crashes {
-            *self.crashes.entry(step).or_default() += count;
+
+        for (ours, theirs) in [
+            (&mut self.crashes, other.crashes),
+            (&mut self.states, other.states),
+            (&mut self.damage, other.damage),
+            (&mut self.requests, other.requests),
+            (&mut self.tasks, other.tasks),
+        ] {
+            for (kind, count) in theirs {
+                *ours.entry(kind).or_default() += count;
+            }
         }
     }
 }
