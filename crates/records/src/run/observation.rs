@@ -173,6 +173,18 @@ pub enum Observation {
 }
 
 impl Observation {
+    /// Returns the time, the node and the result of a request for a status. The result is `None` if the node did not answer.
+    pub fn probe(&self) -> Option<(u64, &String, Option<&NodeStatus>)> {
+        match self {
+            Observation::Status {
+                time_ns,
+                node,
+                status,
+            } => Some((*time_ns, node, status.as_ref())),
+            _ => None,
+        }
+    }
+
     /// For the start or the end of a node, returns its time, the node, and whether that is up afterwards.
     pub fn start_or_end(&self) -> Option<(u64, &str, bool)> {
         let Observation::Process {
@@ -246,11 +258,23 @@ pub enum ActionOutcome {
     Failed(String),
 }
 
+/// Returns all [probes](Observation::probe), in order.
+pub fn probes(
+    observations: &[Observation],
+) -> impl DoubleEndedIterator<Item = (u64, &String, Option<&NodeStatus>)> {
+    observations.iter().filter_map(Observation::probe)
+}
+
+/// Returns the probes that a node has answered, in order.
+pub fn answers(
+    observations: &[Observation],
+) -> impl DoubleEndedIterator<Item = (u64, &String, &NodeStatus)> {
+    probes(observations).filter_map(|(time_ns, node, status)| Some((time_ns, node, status?)))
+}
+
 /// Returns true if some node has claimed to lead.
 pub fn has_leader(observations: &[Observation]) -> bool {
-    observations.iter().any(|observation| {
-        matches!(observation, Observation::Status { status: Some(status), .. } if status.role.leads())
-    })
+    answers(observations).any(|(_, _, status)| status.role.leads())
 }
 
 impl ActionRun {

@@ -8,7 +8,7 @@ use serde::Serialize;
 use crate::data::Data;
 use crate::fault_styles;
 use records::faults::Family;
-use records::run::observation::Observation;
+use records::run::observation;
 
 /// Maximum number of points in a series. A longer series is divided into equal parts, and only the
 /// lowest and highest value of each part are kept.
@@ -81,23 +81,15 @@ impl AllSeries {
         let mut newest = 0;
         let is_of_clocks = |fault: &&str| fault_styles::family(fault) == Family::Clock;
         let skewed = data.faults().iter().any(is_of_clocks);
-        for observation in &data.run.observations {
-            let Observation::Status {
-                time_ns,
-                node,
-                status,
-            } = observation
-            else {
-                continue;
-            };
+        for (time_ns, node, status) in observation::probes(&data.run.observations) {
             if skewed {
-                let offset = status.as_ref().and_then(|status| status.clock_offset_ms);
+                let offset = status.and_then(|status| status.clock_offset_ms);
                 let rounded = offset.map(|ms| (ms * 10.0).round() / 10.0);
-                (out.clock.entry(node.clone()).or_default()).push(*time_ns, rounded);
+                (out.clock.entry(node.clone()).or_default()).push(time_ns, rounded);
             }
             let Some(status) = status else { continue };
             let full = Some(f64::from(u8::from(status.disk_full)));
-            (out.disk.entry(node.clone()).or_default()).push(*time_ns, full);
+            (out.disk.entry(node.clone()).or_default()).push(time_ns, full);
             // A deposed leader does not know which entries are acknowledged elsewhere.
             if !status.role.leads() || status.term < newest {
                 continue;
@@ -105,7 +97,7 @@ impl AllSeries {
             newest = status.term;
             for follower in &status.followers {
                 let lag = status.last.saturating_sub(follower.durable) as f64;
-                (out.lag.entry(follower.node.clone()).or_default()).push(*time_ns, Some(lag));
+                (out.lag.entry(follower.node.clone()).or_default()).push(time_ns, Some(lag));
             }
         }
         out.disk.retain(|_, series| series.v.contains(&Some(1.0)));

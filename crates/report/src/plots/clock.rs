@@ -7,7 +7,7 @@ use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen, seconds};
 use crate::plots::strip::{Bar, Row, Words, strip};
 use records::faults::{self, DISK_FULL, Reported};
-use records::run::observation::{NodeStatus, Observation};
+use records::run::observation::{self, NodeStatus};
 
 /// Returns the plots of clock offsets and of full disks, each only if the run had such faults.
 pub fn panels(data: &Data<'_>) -> Vec<Panel> {
@@ -23,17 +23,8 @@ pub fn panels(data: &Data<'_>) -> Vec<Panel> {
 }
 
 fn statuses<'a>(data: &'a Data<'_>) -> impl Iterator<Item = (u64, usize, Option<&'a NodeStatus>)> {
-    data.run
-        .observations
-        .iter()
-        .filter_map(|observation| match observation {
-            Observation::Status {
-                time_ns,
-                node,
-                status,
-            } => Some((*time_ns, data.node(node)?, status.as_ref())),
-            _ => None,
-        })
+    observation::probes(&data.run.observations)
+        .filter_map(|(time_ns, node, status)| Some((time_ns, data.node(node)?, status)))
 }
 
 fn offsets(data: &Data<'_>) -> Option<Panel> {

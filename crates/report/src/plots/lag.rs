@@ -6,7 +6,7 @@ use crate::plots::Panel;
 use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen};
 use crate::units;
-use records::run::observation::Observation;
+use records::run::observation;
 
 /// Returns the plot. For each period, it shows the largest number of entries that the leader had
 /// and a follower's disk did not have. `None` if no leader reported its followers.
@@ -16,16 +16,8 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
     // which entries are acknowledged elsewhere.
     let mut newest = vec![0; bins.count];
     let mut lags: Vec<Vec<Option<u64>>> = vec![vec![None; bins.count]; data.nodes.len()];
-    for observation in &data.run.observations {
-        let Observation::Status {
-            time_ns,
-            status: Some(status),
-            ..
-        } = observation
-        else {
-            continue;
-        };
-        let bin = bins.of(*time_ns);
+    for (time_ns, _, status) in observation::answers(&data.run.observations) {
+        let bin = bins.of(time_ns);
         if !status.role.leads() || status.term < newest[bin] {
             continue;
         }

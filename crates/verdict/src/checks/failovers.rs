@@ -132,21 +132,14 @@ fn find<'a>(
 }
 
 fn report(observation: &Observation) -> Option<Report<'_>> {
-    let Observation::Status {
-        time_ns,
-        node,
-        status,
-    } = observation
-    else {
-        return None;
-    };
-    let claim = status.as_ref().map(|status| match status.role {
+    let (time_ns, node, status) = observation.probe()?;
+    let claim = status.map(|status| match status.role {
         NodeRole::Leader => Claim::Leads(status.term),
         NodeRole::Candidate => Claim::Candidate,
         _ => Claim::Follows,
     });
     Some(Report {
-        time_ns: *time_ns,
+        time_ns,
         node,
         claim,
     })

@@ -4,7 +4,7 @@ use crate::checks::{Output, StoredRun};
 use console::counts::counted;
 use records::node::NodeId;
 use records::result::not_tested::NotTested;
-use records::run::observation::Observation;
+use records::run::observation;
 use records::run::upgrade::{self, Kind};
 
 /// Returns the verdict unknown if the upgrade did not finish. `None` if the run had none.
@@ -101,16 +101,12 @@ fn has_new_node_led(run: &StoredRun) -> bool {
     };
 
     let tested = layout.nodes_where(|service| service.is_tested);
-    run.observations.iter().any(|seen| match seen {
-        Observation::Status {
-            time_ns,
-            node,
-            status: Some(status),
-        } if status.role.leads() && program_of(node, *time_ns) == Some(Kind::Upgrade) => {
-            let peers = NodeId::parse(node).map_or(Vec::new(), |node| layout.peers_of(node));
-            let mut peers = peers.iter().filter(|peer| tested.contains(peer));
-            peers.any(|peer| program_of(&peer.to_string(), *time_ns) == Some(Kind::Rollback))
+    observation::answers(&run.observations).any(|(time_ns, node, status)| {
+        if !status.role.leads() || program_of(node, time_ns) != Some(Kind::Upgrade) {
+            return false;
         }
-        _ => false,
+        let peers = NodeId::parse(node).map_or(Vec::new(), |node| layout.peers_of(node));
+        let mut peers = peers.iter().filter(|peer| tested.contains(peer));
+        peers.any(|peer| program_of(&peer.to_string(), time_ns) == Some(Kind::Rollback))
     })
 }

@@ -46,13 +46,9 @@ fn of_leaders(failure: &CheckFailure, run: Records<'_>) -> BTreeSet<ClusterEvent
             restarted.insert(node);
         }
 
-        if let Observation::Status {
-            time_ns,
-            node,
-            status: Some(status),
-        } = observation
+        if let Some((time_ns, node, Some(status))) = observation.probe()
             && status.role.leads()
-            && *time_ns <= until_ns
+            && time_ns <= until_ns
         {
             replaced.extend(leader.replace(node).filter(|old| *old != node));
             if restarted.contains(node.as_str()) {

@@ -9,7 +9,7 @@ use checker::availability::is_answer;
 
 use crate::failures::Records;
 use records::run::cause::Unrecovered;
-use records::run::observation::Observation;
+use records::run::observation::{self, Observation};
 
 /// The last answer of each such node, to a probe or to a client.
 #[derive(Default)]
@@ -73,16 +73,10 @@ impl LastAnswers {
 fn last_status(name: &str, observations: &[Observation]) -> (Option<u64>, bool) {
     let mut is_last_probe = true;
 
-    for observation in observations.iter().rev() {
-        if let Observation::Status {
-            time_ns,
-            node,
-            status,
-        } = observation
-            && node == name
-        {
+    for (time_ns, node, status) in observation::probes(observations).rev() {
+        if node == name {
             if status.is_some() {
-                return (Some(*time_ns), is_last_probe);
+                return (Some(time_ns), is_last_probe);
             }
             is_last_probe = false;
         }

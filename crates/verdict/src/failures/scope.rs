@@ -38,7 +38,7 @@ use crate::failures::{CheckFailure, Class, Records, Symptom};
 use records::run::cause::{Kind, LogLine};
 use records::run::injection::Injection;
 use records::run::logs::Log;
-use records::run::observation::{Harm, NodeStatus, Observation};
+use records::run::observation::{self, Harm, NodeStatus, Observation};
 use records::run::run_end::Clue;
 
 /// The harness notes the time of a line at most this much later, unless the machine is overloaded.
@@ -264,16 +264,8 @@ pub(super) fn answers<'a>(
     name: &str,
     run: Records<'a>,
 ) -> impl Iterator<Item = (u64, &'a NodeStatus)> {
-    run.observations
-        .iter()
-        .filter_map(move |observation| match observation {
-            Observation::Status {
-                time_ns,
-                node,
-                status,
-            } if node == name => Some((*time_ns, status.as_ref()?)),
-            _ => None,
-        })
+    observation::answers(run.observations)
+        .filter_map(move |(time_ns, node, status)| (node == name).then_some((time_ns, status)))
 }
 
 /// Returns the last moment before `until_ns` at which no fault was in force, all nodes answered, and they had one leader.
@@ -284,24 +276,18 @@ fn last_calm_ns(until_ns: u64, run: Records<'_>) -> Option<u64> {
     let mut has_leaders = false;
     let mut whole_ns = Vec::new();
 
-    for observation in run.observations {
-        if let Observation::Status {
-            time_ns,
-            node,
-            status,
-        } = observation
-            && *time_ns <= until_ns
-        {
-            let leads = status.as_ref().map(|status| status.role.leads());
+    for (time_ns, node, status) in observation::probes(run.observations) {
+        if time_ns <= until_ns {
+            let leads = status.map(|status| status.role.leads());
             has_leaders |= leads == Some(true);
-            latest.insert(node, (*time_ns, leads));
+            latest.insert(node, (time_ns, leads));
 
             let leaders = latest.values().filter(|(_, leads)| *leads == Some(true));
             if leaders.count() == usize::from(has_leaders)
                 && latest.values().all(|(_, leads)| leads.is_some())
             {
                 let first_ns = latest.values().map(|(at_ns, _)| *at_ns).min()?;
-                whole_ns.push([first_ns, *time_ns]);
+                whole_ns.push([first_ns, time_ns]);
             }
         }
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use records::node::NodeId;
-use records::run::observation::Observation;
+use records::run::observation::{self, Observation};
 
 /// Returns the nodes of a group whose claims to lead overlap, from `from_ns` on.
 ///
@@ -16,19 +16,11 @@ pub fn since(observations: &[Observation], group: &[NodeId], from_ns: u64) -> Ve
     let mut standing_claims = BTreeMap::new();
     let mut rivals = BTreeSet::new();
 
-    for (position, observation) in observations.iter().enumerate() {
-        let Observation::Status {
-            time_ns,
-            node,
-            status,
-        } = observation
-        else {
-            continue;
-        };
-        if *time_ns < from_ns || !group.contains(node) {
+    for (position, (time_ns, node, status)) in observation::probes(observations).enumerate() {
+        if time_ns < from_ns || !group.contains(node) {
             continue;
         }
-        if !status.as_ref().is_some_and(|status| status.role.leads()) {
+        if !status.is_some_and(|status| status.role.leads()) {
             standing_claims.remove(node);
             continue;
         }

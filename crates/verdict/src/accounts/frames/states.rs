@@ -8,7 +8,7 @@ use crate::metrics::blocks::Block;
 use console::excerpt::shortened;
 use records::result::account::{Condition, Frame, NodeFrame, Part};
 use records::result::node_names::NodeNames;
-use records::run::observation::{self, NodeStatus, Observation};
+use records::run::observation::{self, NodeStatus};
 
 /// Most characters of a value that a node reports.
 const LONGEST: usize = 80;
@@ -48,15 +48,11 @@ impl<'a> States<'a> {
                 && let Some(own) = position(node).and_then(|node| nodes.get_mut(node))
             {
                 own.changes.push((time_ns, is_up));
-            } else if let Observation::Status {
-                time_ns,
-                node,
-                status,
-            } = observation
+            } else if let Some((time_ns, node, status)) = observation.probe()
                 && let Some(own) = position(node).and_then(|node| nodes.get_mut(node))
             {
-                own.requests.push((*time_ns, status.is_some()));
-                own.statuses.extend(status.iter().map(|it| (*time_ns, it)));
+                own.requests.push((time_ns, status.is_some()));
+                own.statuses.extend(status.map(|it| (time_ns, it)));
             }
         }
 

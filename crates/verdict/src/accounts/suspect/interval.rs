@@ -31,7 +31,6 @@ use records::node::NodeId;
 use records::plan::promises::When;
 use records::result::account::{Kind, Operation};
 use records::result::failure::Detection;
-use records::run::observation::Observation;
 
 /// A node reports its status before it has read all its files and met its peers. So its first answers show no health.
 const SETTLES_WITHIN_NS: u64 = 2_000_000_000;
@@ -375,15 +374,11 @@ impl<'a> Intervals<'a> {
             {
                 settled_ns = at_ns + SETTLES_WITHIN_NS;
             }
-            if let Observation::Status {
-                time_ns,
-                node: asked,
-                status: Some(_),
-            } = observation
+            if let Some((time_ns, asked, Some(_))) = observation.probe()
                 && asked == node
-                && (settled_ns..=until_ns).contains(time_ns)
+                && (settled_ns..=until_ns).contains(&time_ns)
             {
-                worked_ns = worked_ns.max(*time_ns);
+                worked_ns = worked_ns.max(time_ns);
             }
         }
         worked_ns

@@ -19,7 +19,7 @@ use records::result::obligations::{Obligation, Shortfall, Subject};
 use records::run::calls::Prefix;
 use records::run::injection::Injection;
 use records::run::load::StoredRun;
-use records::run::observation::{Observation, time_ns};
+use records::run::observation::{Observation, answers, time_ns};
 use stdx::clock::nanos;
 
 /// Time after the last heal that still belongs to the load.
@@ -114,14 +114,8 @@ fn entry_point_ran_until_ns(run: &StoredRun) -> Option<u64> {
 
     let hosts = run.plan.layout().nodes_where(|service| service.is_load);
     let hosts = Vec::from_iter(hosts.iter().map(ToString::to_string));
-    run.observations.iter().rev().find_map(|seen| match seen {
-        Observation::Status {
-            time_ns,
-            node,
-            status: Some(_),
-        } if hosts.contains(node) => Some(*time_ns),
-        _ => None,
-    })
+    let (last_ns, ..) = answers(&run.observations).rfind(|(_, node, _)| hosts.contains(node))?;
+    Some(last_ns)
 }
 
 /// Returns true if some call or operation got its result after the last heal, or if there was no fault.
@@ -190,14 +184,8 @@ pub(super) fn first_effect_ns(run: &StoredRun) -> Option<u64> {
 fn uptime(run: &StoredRun) -> Vec<Range<u64>> {
     // A node that is not there at the end has done its job, or fails the recovery anyway.
     let ended_ns = run.ending.as_ref().map_or(0, |end| end.main_phase_ended_ns);
-    let servers = BTreeSet::from_iter(run.observations.iter().filter_map(|seen| match seen {
-        Observation::Status {
-            time_ns,
-            node,
-            status: Some(_),
-        } if *time_ns >= ended_ns => Some(node),
-        _ => None,
-    }));
+    let last_answers = answers(&run.observations).filter(|(at_ns, ..)| *at_ns >= ended_ns);
+    let servers = BTreeSet::from_iter(last_answers.map(|(_, node, _)| node));
     let mut groups: Vec<BTreeSet<&String>> = Vec::new();
     for group in run.plan.layout().groups() {
         let nodes = group

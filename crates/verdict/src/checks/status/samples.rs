@@ -37,12 +37,7 @@ pub(super) fn of<'a>(observations: &'a [Observation], nodes: &[String]) -> Vec<S
         if let Observation::Process { node, .. } = observation {
             next.insert(node, Next::Ambiguous);
         }
-        let Observation::Status {
-            time_ns,
-            node,
-            status,
-        } = observation
-        else {
+        let Some((time_ns, node, status)) = observation.probe() else {
             continue;
         };
         if !nodes.contains(node) {
@@ -70,7 +65,7 @@ pub(super) fn of<'a>(observations: &'a [Observation], nodes: &[String]) -> Vec<S
         };
         let sample = Sample {
             node,
-            time_ns: *time_ns,
+            time_ns,
             process,
             status,
             replica,

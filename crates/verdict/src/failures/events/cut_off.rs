@@ -10,7 +10,7 @@ use crate::failures::events::NOTICED_WITHIN_NS;
 use crate::failures::evidence::Evidence;
 use crate::failures::{CheckFailure, Records, output, wording};
 use records::run::calls::Prefix;
-use records::run::observation::Observation;
+use records::run::observation::{self, Observation};
 
 /// Longest time from a crash until a call that it has cut off ends.
 const ENDS_WITHIN_NS: u64 = 2_000_000_000;
@@ -60,9 +60,8 @@ fn is_cut_off(node: &str, crash_ns: u64, call_ns: &RangeInclusive<u64>, run: Rec
 
     // The harness sees a crash late, but a node that has answered in between was alive when the call failed.
     let between_ns = call_ns.end().saturating_add(DIES_WITHIN_NS)..crash_ns;
-    let has_outlived = run.observations.iter().any(|observation| {
-        matches!(observation, Observation::Status { time_ns, node: asked, status: Some(_) } if asked == node && between_ns.contains(time_ns))
-    });
+    let has_outlived = observation::answers(run.observations)
+        .any(|(time_ns, asked, _)| asked == node && between_ns.contains(&time_ns));
 
     *call_ns.start() <= crash_ns && ends_ns.contains(call_ns.end()) && !has_outlived
 }
