@@ -272,10 +272,6 @@ impl OldKey {
 pub struct Effort {
     /// Seconds for writing the keys. `None` if they came from a copy, or if that failed.
     pub write_s: Option<f64>,
-    /// Seconds for reading them, before the faults and at the end.
-    pub read_s: f64,
-    /// Seconds for all, with copies, waits and reads.
-    pub total_s: f64,
     pub has_failed: bool,
     /// True if later episodes can begin with a copy of the files.
     pub has_copy: bool,

@@ -1,7 +1,7 @@
 //! Reads old keys at the end of a run.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cluster::health::recovery::Problem;
 use rand::SeedableRng as _;
@@ -27,7 +27,6 @@ impl OldKeys<'_> {
         if !self.is_loaded() {
             return None;
         }
-        let began = Instant::now();
         let nodes = self.serving_nodes();
 
         let mut patience = Patience::of(self.cluster, self.plan, wait);
@@ -50,10 +49,6 @@ impl OldKeys<'_> {
         };
 
         self.keep(answers);
-        self.note(|effort| {
-            effort.read_s += began.elapsed().as_secs_f64();
-            effort.total_s += began.elapsed().as_secs_f64();
-        });
         problem
     }
 

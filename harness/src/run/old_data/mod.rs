@@ -129,10 +129,10 @@ impl<'a> OldKeys<'a> {
         start: impl Future<Output = Result<(), Error>>,
         progress: &Progress,
     ) -> Result<(), Error> {
-        let began = Instant::now();
         let restored = self.copy.as_ref().map_or(Ok(false), SharedCopy::restore);
         let is_from_copy = restored.map_err(|error| self.give_up_copies(error))?;
-        self.note(|effort| effort.total_s += began.elapsed().as_secs_f64());
+        // The swarm takes an episode without an `Effort` for one that did not come to its end.
+        self.note(|_| {});
 
         match start.await {
             Err(error) if is_from_copy => return Err(self.give_up_copies(error)),
@@ -161,7 +161,7 @@ impl<'a> OldKeys<'a> {
                 self.let_age().await;
                 Ok(at_ns)
             }
-            Err(LoadError::Full(why)) => return Err(self.give_up_run(&why, began)),
+            Err(LoadError::Full(why)) => return Err(self.give_up_run(&why)),
             Err(LoadError::Other(why)) => {
                 progress.line(&format!("the old data was not loaded: {why}"));
                 self.note(|effort| effort.has_failed = true);
@@ -170,16 +170,12 @@ impl<'a> OldKeys<'a> {
         };
 
         lock(&self.state).loaded_ns = Some(loaded_ns);
-        self.note(|effort| effort.total_s += began.elapsed().as_secs_f64());
         Ok(())
     }
 
     /// Ends the run, because a full database would be blamed for each write and each restart that fails.
-    fn give_up_run(&self, why: &str, began: Instant) -> Error {
-        self.note(|effort| {
-            effort.has_failed = true;
-            effort.total_s += began.elapsed().as_secs_f64();
-        });
+    fn give_up_run(&self, why: &str) -> Error {
+        self.note(|effort| effort.has_failed = true);
 
         // Ignore an error: a swarm then only draws as many keys again.
         let path = self.cluster.addresses().folder().join(seen::FILE);

@@ -4,7 +4,7 @@
 //! only those that it has shown here.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use console::counts::counted;
 use records::node::NodeId;
@@ -80,7 +80,6 @@ impl OldKeys<'_> {
         within: Duration,
         wait: Duration,
     ) -> Result<Answers, String> {
-        let began = Instant::now();
         let nodes = self.serving_nodes();
         let question = Question {
             keys: self.data.preload.keys,
@@ -93,7 +92,6 @@ impl OldKeys<'_> {
 
         let mut readers = Reader::at(self.cluster, self.plan, &nodes).await;
         let answers = ask(&mut readers, &question).await;
-        self.note(|effort| effort.read_s += began.elapsed().as_secs_f64());
 
         if let Some(unreadable) = answers.unreadable() {
             return Err(format!(
