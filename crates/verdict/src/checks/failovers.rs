@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::checks::StoredRun;
+use crate::metrics::fault_windows::joined;
 use records::run::injection::Injection;
 use records::run::observation::Observation;
 use records::run::role::NodeRole;
@@ -68,7 +69,7 @@ pub(super) fn of_run(run: &StoredRun, began_ns: u64, margin_ns: u64) -> Vec<Rang
             all.extend(find(own(), &faults, began_ns..settled_ns, margin_ns));
         }
     }
-    joined(all.into_iter())
+    joined(all)
 }
 
 /// Returns the start of the final reads, if all nodes had caught up by then. A later change of the leader, such as Ordeal's own
@@ -210,20 +211,6 @@ fn later(mut at_ns: u64, mut margin_ns: u64, faults: &[Range<u64>]) -> u64 {
         (at_ns, margin_ns) = (at_ns.max(fault.end), margin_ns - quiet_ns);
     }
     at_ns.saturating_add(margin_ns)
-}
-
-/// Sorts periods, and joins those that meet.
-fn joined(periods: impl Iterator<Item = Range<u64>>) -> Vec<Range<u64>> {
-    let mut periods: Vec<Range<u64>> = periods.collect();
-    periods.sort_by_key(|period| period.start);
-    periods.dedup_by(|next, kept| {
-        let meets = next.start <= kept.end;
-        if meets {
-            kept.end = kept.end.max(next.end);
-        }
-        meets
-    });
-    periods
 }
 
 #[cfg(test)]

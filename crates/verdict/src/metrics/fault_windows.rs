@@ -1,5 +1,7 @@
 //! Service that clients got while a fault was active.
 
+use std::ops::Range;
+
 use crate::metrics::operations::{Counts, Samples, latencies, quantile};
 use crate::metrics::outages::{Outage, Outages};
 use records::run::injection::Injection;
@@ -122,23 +124,26 @@ fn recovery_ns(window: &Window<'_>, samples: &Samples<'_>) -> Option<u64> {
 
 /// Returns the union of the windows, as sorted periods that do not overlap.
 pub fn union<'a>(windows: impl IntoIterator<Item = &'a Window<'a>>) -> Vec<(u64, u64)> {
-    let periods = windows
-        .into_iter()
-        .map(|window| (window.from_ns, window.to_ns));
-    merged(periods.collect())
+    let periods = joined(
+        windows
+            .into_iter()
+            .map(|window| window.from_ns..window.to_ns),
+    );
+    Vec::from_iter(periods.iter().map(|period| (period.start, period.end)))
 }
 
 /// Returns the union of these periods, as sorted periods that do not overlap.
-pub(crate) fn merged(mut stretches: Vec<(u64, u64)>) -> Vec<(u64, u64)> {
-    stretches.sort_unstable();
-    let mut merged: Vec<(u64, u64)> = Vec::with_capacity(stretches.len());
-    for (from_ns, to_ns) in stretches {
-        match merged.last_mut() {
-            Some(last) if from_ns <= last.1 => last.1 = last.1.max(to_ns),
-            _ => merged.push((from_ns, to_ns)),
+pub(crate) fn joined(periods: impl IntoIterator<Item = Range<u64>>) -> Vec<Range<u64>> {
+    let mut periods = Vec::from_iter(periods);
+    periods.sort_by_key(|period| period.start);
+    periods.dedup_by(|next, kept| {
+        let meets = next.start <= kept.end;
+        if meets {
+            kept.end = kept.end.max(next.end);
         }
-    }
-    merged
+        meets
+    });
+    periods
 }
 
 /// Returns the parts of `[from_ns, to_ns)` that `covered` leaves free. `covered` must be sorted and

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::metrics::fault_windows::joined;
 use records::run::observation::Observation;
 
 /// The periods in which the harness did not run, or a scenario had stopped the clients.
@@ -48,17 +49,9 @@ impl Pauses {
 
     /// Joins any periods.
     pub fn new(periods_ns: impl IntoIterator<Item = Range<u64>>) -> Pauses {
-        let mut all = Vec::from_iter(periods_ns);
-        all.sort_by_key(|period| period.start);
-
-        let mut periods_ns: Vec<Range<u64>> = Vec::new();
-        for period in all {
-            match periods_ns.last_mut() {
-                Some(last) if period.start <= last.end => last.end = last.end.max(period.end),
-                _ => periods_ns.push(period),
-            }
+        Pauses {
+            periods_ns: joined(periods_ns),
         }
-        Pauses { periods_ns }
     }
 
     /// Returns how much of `[from_ns, to_ns)` was paused.

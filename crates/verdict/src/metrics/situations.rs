@@ -1,6 +1,7 @@
 //! Counts the situations that a run has reached, from its faults, its observations and its history.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use checker::{History, Operation};
 use workloads::mix;
@@ -142,8 +143,9 @@ impl Course<'_> {
     fn catch_ups_with_watch(&self) -> u64 {
         let mut count = 0;
         for (node, absences) in self.absences() {
-            for (from_ns, to_ns) in fault_windows::merged(absences) {
-                let mut commits = self.commits(from_ns, to_ns);
+            for absence in fault_windows::joined(absences) {
+                let to_ns = absence.end;
+                let mut commits = self.commits(absence.start, to_ns);
                 let has_missed = commits.any(|commit| commit.end_ns < to_ns);
 
                 let mut watches = self.answered(
@@ -160,30 +162,28 @@ impl Course<'_> {
     }
 
     /// Returns the periods in which each node was down or paused, or heard nothing from the leader.
-    fn absences(&self) -> BTreeMap<&str, Vec<(u64, u64)>> {
-        let mut all: BTreeMap<&str, Vec<(u64, u64)>> = BTreeMap::new();
+    fn absences(&self) -> BTreeMap<&str, Vec<Range<u64>>> {
+        let mut all: BTreeMap<&str, Vec<Range<u64>>> = BTreeMap::new();
 
         for reign in &self.leaders.reigns {
             if reign.role == Role::Down {
                 all.entry(&reign.node)
                     .or_default()
-                    .push((reign.from_ns, reign.to_ns));
+                    .push(reign.from_ns..reign.to_ns);
             }
         }
         for pause in &self.pauses {
             for node in &pause.injection.targets {
                 all.entry(node)
                     .or_default()
-                    .push((pause.from_ns, pause.to_ns));
+                    .push(pause.from_ns..pause.to_ns);
             }
         }
         for cut in &self.cuts {
             if let Some(node) = cut.receiver
                 && self.leader_at(cut.time_ns.end) == Some(cut.node)
             {
-                all.entry(node)
-                    .or_default()
-                    .push((cut.time_ns.start, cut.time_ns.end));
+                all.entry(node).or_default().push(cut.time_ns.clone());
             }
         }
         all

@@ -15,6 +15,7 @@ use workloads::NO_LEASE;
 use workloads::allowances::{Allowances, When};
 
 use super::{load, service};
+use crate::metrics::fault_windows::joined;
 use crate::metrics::operations::until_end_of_load;
 use console::counts::counted;
 use records::result::obligations::{NotTested, Obligation, Shortfall, Subject};
@@ -318,19 +319,8 @@ pub(super) fn outside_failovers(history: &History, allowances: &Allowances) -> O
 /// Returns when the heals of the faults with an effect began, in order. Faults that overlap count as one.
 fn heals_of_separate_faults(injections: &[Injection]) -> Vec<u64> {
     let acted = injections.iter().filter(|fault| fault.effect.is_some());
-    let mut periods = Vec::from_iter(
-        acted.filter_map(|fault| Some((fault.injected_ns?[0], fault.healed_ns?[0]))),
-    );
-    periods.sort_unstable();
-
-    let mut heals_ns: Vec<u64> = Vec::new();
-    for (began_ns, healed_ns) in periods {
-        match heals_ns.last_mut() {
-            Some(last_ns) if began_ns <= *last_ns => *last_ns = healed_ns.max(*last_ns),
-            _ => heals_ns.push(healed_ns),
-        }
-    }
-    heals_ns
+    let periods = acted.filter_map(|fault| Some(fault.injected_ns?[0]..fault.healed_ns?[0]));
+    Vec::from_iter(joined(periods).iter().map(|period| period.end))
 }
 
 #[cfg(test)]
