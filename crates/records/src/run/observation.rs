@@ -272,6 +272,21 @@ pub fn answers(
     probes(observations).filter_map(|(time_ns, node, status)| Some((time_ns, node, status?)))
 }
 
+/// Returns the power losses in order, each with its time, its node and what it has discarded.
+pub fn power_losses(
+    observations: &[Observation],
+) -> impl DoubleEndedIterator<Item = (u64, &str, &Lost)> {
+    observations.iter().filter_map(|seen| match seen {
+        Observation::PowerLoss {
+            time_ns,
+            node,
+            lost,
+            ..
+        } => Some((*time_ns, node.as_str(), lost)),
+        _ => None,
+    })
+}
+
 /// Returns true if some node has claimed to lead.
 pub fn has_leader(observations: &[Observation]) -> bool {
     answers(observations).any(|(_, _, status)| status.role.leads())

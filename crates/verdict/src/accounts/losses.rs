@@ -7,7 +7,7 @@ use crate::accounts::lines::complaints;
 use crate::accounts::mention::Mention;
 use records::result::account::{Kind, PowerLoss};
 use records::result::failure::Detection;
-use records::run::observation::Observation;
+use records::run::observation;
 
 /// Most suspects, and most other power losses, of an account.
 const MOST: usize = 3;
@@ -16,17 +16,7 @@ const MOST_CHANGES: usize = 8;
 
 /// Returns the power losses that took something, in the order of time. Each has its time and the stored name of its node.
 fn recorded(run: &Run) -> impl DoubleEndedIterator<Item = (u64, &str, &Lost)> {
-    run.observations
-        .iter()
-        .filter_map(|observation| match observation {
-            Observation::PowerLoss {
-                time_ns,
-                node,
-                lost,
-                ..
-            } if !lost.is_empty() => Some((*time_ns, node.as_str(), lost)),
-            _ => None,
-        })
+    observation::power_losses(&run.observations).filter(|(.., lost)| !lost.is_empty())
 }
 
 /// Returns all power losses that took something, each with the stored name of its node.

@@ -19,7 +19,7 @@ use records::result::liveness::Rule;
 use records::result::verdict::Figures;
 use records::run::host_facts::BUILD;
 use records::run::injection::Injection;
-use records::run::observation::{Harm, Observation};
+use records::run::observation::{self, Harm, Observation};
 use records::run::run_end::RunEnd;
 use records::run::{steps, upgrade};
 
@@ -234,17 +234,9 @@ fn harmful_faults(run: Records<'_>, scope: &Scope) -> BTreeSet<String> {
 
 /// Returns the power losses within a scope, each with its time.
 fn power_losses<'a>(run: Records<'a>, scope: &Scope) -> impl Iterator<Item = (u64, &'a Lost)> {
-    run.observations
-        .iter()
-        .filter_map(|observation| match observation {
-            Observation::PowerLoss {
-                lost,
-                node,
-                time_ns,
-                ..
-            } if scope.has(node, *time_ns) => Some((*time_ns, lost)),
-            _ => None,
-        })
+    observation::power_losses(run.observations)
+        .filter(|(time_ns, node, _)| scope.has(node, *time_ns))
+        .map(|(time_ns, _, lost)| (time_ns, lost))
 }
 
 /// Returns the patterns of the files whose damage at one power loss can have caused the failure of a scope.

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use crate::failures::anomalies::Loss;
 use crate::failures::evidence::Evidence;
 use crate::failures::{CheckFailure, Class, Records, Symptom};
-use records::run::observation::Observation;
+use records::run::observation::{self, Observation};
 
 /// The moments at which a run has lost writes, or may have.
 struct Losses {
@@ -211,16 +211,10 @@ fn serving_nodes(run: Records<'_>) -> BTreeSet<String> {
 fn power_losses(run: Records<'_>) -> Vec<(u64, String)> {
     let serving = serving_nodes(run);
 
-    let of_observation = |observation: &Observation| match observation {
-        Observation::PowerLoss {
-            time_ns,
-            node,
-            lost,
-            ..
-        } if !lost.is_empty() && serving.contains(node) => Some((*time_ns, node.clone())),
-        _ => None,
-    };
-    run.observations.iter().filter_map(of_observation).collect()
+    observation::power_losses(run.observations)
+        .filter(|(_, node, lost)| !lost.is_empty() && serving.contains(*node))
+        .map(|(time_ns, node, _)| (time_ns, node.to_owned()))
+        .collect()
 }
 
 /// Returns the times at which a node started after all nodes that serve clients had been down.
