@@ -521,6 +521,11 @@ pub fn cannot_write(path: &Path, error: &io::Error) -> Error {
     Error::new(exit::CANNOT_WRITE, text)
 }
 
+/// Returns true for a value that a file leaves out.
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

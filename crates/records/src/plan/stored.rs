@@ -10,6 +10,7 @@ use sandbox_types::disk::DiskModel;
 use sandbox_types::links::LinkBackend;
 use serde::{Deserialize, Serialize};
 
+use crate::is_default;
 use crate::plan::client_load::ClientLoad;
 use crate::plan::layout::Service;
 use crate::plan::promises::Promises;
@@ -176,10 +177,6 @@ struct Drawn {
 /// A plan that names no disk model has this one.
 fn journaled() -> DiskModel {
     DiskModel::Journaled
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 impl From<Plan> for StoredPlan {

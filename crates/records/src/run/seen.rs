@@ -36,7 +36,7 @@ pub struct Kinds {
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub messages: BTreeMap<String, u32>,
     /// Number of faults that waited for a request although none had ever passed the proxy.
-    #[serde(skip_serializing_if = "is_zero")]
+    #[serde(skip_serializing_if = "crate::is_default")]
     pub blind_waits: u32,
     /// Checksums of their log lines, without the data in them.
     pub lines: BTreeSet<u32>,
@@ -55,10 +55,6 @@ pub struct Function {
     pub reached: BTreeMap<String, u32>,
     /// Number of threads that were held there.
     pub holds: u32,
-}
-
-fn is_zero(count: &u32) -> bool {
-    *count == 0
 }
 
 impl Kinds {

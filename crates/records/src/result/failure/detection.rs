@@ -6,6 +6,7 @@ use checker::isolation::drawing::DrawnStep;
 use checker::{AnomalyKind, Involved, terminal};
 use serde::{Deserialize, Serialize};
 
+use crate::is_default;
 use crate::result::account::{Blame, CopyFlaw, Fault, Held, Kind, Operation, OwnWords};
 use crate::result::checks::CheckVerdict;
 use crate::run::cause::{LogLine, Site};
@@ -131,10 +132,6 @@ pub struct Proof {
     /// The best guarantee that the registers of the history still keep.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub held: Option<Held>,
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 impl Proof {
