@@ -27,29 +27,32 @@ struct Cell {
 /// Cells by fault and workload. A pair that no run has tried has none.
 type Cells<'a> = BTreeMap<(&'a str, &'a str), Cell>;
 
-/// The faults and workloads that no run on one system has tried.
-pub(super) struct Untried<'a> {
-    pub(super) system: &'a str,
-    pub(super) faults: Vec<&'a str>,
-    pub(super) workloads: Vec<&'a str>,
-}
-
 pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     html! { @for (system, cells) in by_system(page) { (grid(page, system, &cells)) } }
 }
 
-/// Returns the empty rows and columns of each system's grid.
-pub(super) fn untried<'a>(page: &'a CampaignPage<'a>) -> Vec<Untried<'a>> {
-    let mut all = Vec::new();
+/// Returns items that name the empty rows and columns of each system's grid.
+pub(super) fn untried(page: &CampaignPage<'_>) -> Vec<Html> {
+    let mut items = Vec::new();
     for (system, cells) in by_system(page) {
         let (faults, workloads): (BTreeSet<&str>, BTreeSet<&str>) = cells.keys().copied().unzip();
-        all.push(Untried {
-            system,
-            faults: missing_from(&faults, page.faults),
-            workloads: missing_from(&workloads, page.workloads),
-        });
+
+        let label = format!("Faults that were not injected on their own into {system}");
+        items.extend(item(&label, &missing_from(&faults, page.faults)));
+        let label = format!("Workloads that did not run on their own against {system}");
+        items.extend(item(&label, &missing_from(&workloads, page.workloads)));
     }
-    all
+    items
+}
+
+/// Returns `None` without names.
+fn item(label: &str, names: &[&str]) -> Option<Html> {
+    (!names.is_empty()).then(|| {
+        html! {
+            b { (label) ":" }
+            @for name in names { " " code { (name) } }
+        }
+    })
 }
 
 fn missing_from<'a>(tried: &BTreeSet<&str>, possible: &'a [String]) -> Vec<&'a str> {

@@ -20,7 +20,7 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Html {
         gaps.push(html! { a href="#search" { (counted(open, "situation")) } " that the swarm did not reach" });
     }
 
-    gaps.extend(untried_items(page));
+    gaps.extend(coverage::untried(page));
     gaps.extend(summary.not_tested().iter().map(|gap| html! { (gap) }));
 
     let reach = Reach::of(summary.night.records.iter().flat_map(|run| &run.assertions));
@@ -35,32 +35,4 @@ pub(super) fn section(page: &CampaignPage<'_>) -> Html {
     }
 
     list(gaps)
-}
-
-/// Returns the items for the empty rows and columns of the grids.
-fn untried_items(page: &CampaignPage<'_>) -> Vec<Html> {
-    let mut items = Vec::new();
-    for untried in coverage::untried(page) {
-        let system = untried.system;
-        if !untried.faults.is_empty() {
-            items.push(item(
-                &format!("Faults that were not injected on their own into {system}"),
-                &untried.faults,
-            ));
-        }
-        if !untried.workloads.is_empty() {
-            items.push(item(
-                &format!("Workloads that did not run on their own against {system}"),
-                &untried.workloads,
-            ));
-        }
-    }
-    items
-}
-
-fn item(label: &str, names: &[&str]) -> Html {
-    html! {
-        b { (label) ":" }
-        @for name in names { " " code { (name) } }
-    }
 }
