@@ -8,8 +8,8 @@ use crate::fault_groups::FaultGroup;
 use crate::fault_styles;
 use crate::palette::Colour;
 use crate::plots::Panel;
-use crate::plots::canvas::{Screen, seconds};
-use crate::plots::strip::{Bar, Row, Words, strip};
+use crate::plots::canvas::Screen;
+use crate::plots::strip::{Bar, Row, strip};
 
 /// Most faults, and most stalls, that a plot shades. More would be stripes that hide the data.
 pub const MOST_SHADED: usize = 30;
@@ -52,35 +52,20 @@ pub fn definitions(data: &Data<'_>) -> Html {
 /// Returns a row for each group of faults, and one for stalls of the harness. A bar is solid if an
 /// effect was measured, and pale if not.
 fn rows(data: &Data<'_>, groups: &[FaultGroup<'_>]) -> Vec<Row> {
-    let mut rows: Vec<Row> = groups
-        .iter()
-        .map(|group| Row {
-            label: group.label().into(),
-            bars: group
-                .windows(data)
-                .iter()
-                .map(|window| Bar {
-                    from: seconds(window.from_ns),
-                    to: seconds(window.to_ns),
-                    colour: Colour::fault_fill(group.kind),
-                    opacity: if window.injection.effect.is_some() {
-                        0.9
-                    } else {
-                        0.3
-                    },
-                    words: Words::None,
-                })
-                .collect(),
-        })
-        .collect();
+    let mut rows = Vec::new();
+    for group in groups {
+        let mut bars = Vec::new();
+        for window in group.windows(data) {
+            let opacity = window.injection.effect.as_ref().map_or(0.3, |_| 0.9);
+            let colour = Colour::fault_fill(group.kind);
+            bars.push(Bar::new(window.from_ns, window.to_ns, colour, opacity));
+        }
+        let label = group.label().into();
+        rows.push(Row { label, bars });
+    }
+
     let stalls: Vec<Bar> = (data.stalls())
-        .map(|(from_ns, to_ns)| Bar {
-            from: seconds(from_ns),
-            to: seconds(to_ns),
-            colour: Colour::STALL,
-            opacity: 0.9,
-            words: Words::None,
-        })
+        .map(|(from_ns, to_ns)| Bar::new(from_ns, to_ns, Colour::STALL, 0.9))
         .collect();
     if !stalls.is_empty() {
         rows.push(Row {

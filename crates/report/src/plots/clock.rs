@@ -4,8 +4,8 @@ use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::Panel;
 use crate::plots::bins::Bins;
-use crate::plots::canvas::{Axes, Screen, seconds};
-use crate::plots::strip::{Bar, Row, Words, strip};
+use crate::plots::canvas::{Axes, Screen};
+use crate::plots::strip::{Bar, Row, strip};
 use records::faults::{self, DISK_FULL, Reported};
 use records::run::observation::{self, NodeStatus};
 
@@ -103,13 +103,9 @@ fn disks(data: &Data<'_>) -> Panel {
     let mut full_since: Vec<Option<u64>> = vec![None; data.nodes.len()];
     let mut close = |node: usize, since_ns: Option<u64>, to_ns: u64| {
         if let Some(from_ns) = since_ns {
-            rows[node].bars.push(Bar {
-                from: seconds(from_ns),
-                to: seconds(to_ns.max(from_ns)),
-                colour: Colour::fault(DISK_FULL.name),
-                opacity: 0.8,
-                words: Words::None,
-            });
+            let colour = Colour::fault(DISK_FULL.name);
+            let bar = Bar::new(from_ns, to_ns.max(from_ns), colour, 0.8);
+            rows[node].bars.push(bar);
         }
     };
     for (time_ns, node, status) in statuses(data) {

@@ -6,7 +6,7 @@ use maud::{Html, html};
 use crate::account::words;
 use crate::data::Data;
 use crate::palette::Colour;
-use crate::plots::canvas::{Screen, seconds};
+use crate::plots::canvas::Screen;
 use crate::plots::strip::{Bar, Row, Words};
 use crate::plots::{Panel, bands, outages, rate};
 use crate::units;
@@ -52,11 +52,8 @@ fn anomaly(data: &Data<'_>) -> Option<Row> {
     Some(Row {
         label: first.proof.as_ref().map_or("failure", |_| "anomaly").into(),
         bars: vec![Bar {
-            from: seconds(moment_ns),
-            to: seconds(moment_ns),
-            colour: Colour::MOMENT,
-            opacity: 1.0,
             words: Words::Beside(format!("{name} at {}", units::moment(moment_ns))),
+            ..Bar::new(moment_ns, moment_ns, Colour::MOMENT, 1.0)
         }],
     })
 }

@@ -3,7 +3,7 @@
 use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::Panel;
-use crate::plots::canvas::{Screen, seconds};
+use crate::plots::canvas::Screen;
 use crate::plots::strip::{Bar, Row, Words, strip};
 use verdict::metrics::leaders::Role;
 
@@ -33,11 +33,8 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             Role::Down => (Colour::STALL, 0.55, Words::None),
         };
         rows[at].bars.push(Bar {
-            from: seconds(reign.from_ns),
-            to: seconds(reign.to_ns),
-            colour,
-            opacity,
             words,
+            ..Bar::new(reign.from_ns, reign.to_ns, colour, opacity)
         });
     }
     let (title, about) = if data.has_leaders() && !data.has_terms() {

@@ -2,7 +2,7 @@
 
 use crate::data::Data;
 use crate::palette::Colour;
-use crate::plots::canvas::{Axes, Screen};
+use crate::plots::canvas::{Axes, Screen, seconds};
 
 /// Bar in a row. Its times are in seconds.
 pub struct Bar {
@@ -16,6 +16,19 @@ pub struct Bar {
     pub opacity: f64,
     /// Label of the bar.
     pub words: Words,
+}
+
+impl Bar {
+    /// Creates a bar without a label.
+    pub fn new(from_ns: u64, to_ns: u64, colour: Colour, opacity: f64) -> Bar {
+        Bar {
+            from: seconds(from_ns),
+            to: seconds(to_ns),
+            colour,
+            opacity,
+            words: Words::None,
+        }
+    }
 }
 
 /// Label of a bar, and its position.

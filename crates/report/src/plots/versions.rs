@@ -3,27 +3,20 @@
 use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::Panel;
-use crate::plots::canvas::{Screen, seconds};
-use crate::plots::strip::{Bar, Row, Words, strip};
+use crate::plots::canvas::Screen;
+use crate::plots::strip::{Bar, Row, strip};
 use records::run::upgrade;
 
 /// Returns the plot, with a row for each node. `None` if no node was upgraded.
 pub fn panel(data: &Data<'_>) -> Option<Panel> {
     let versions = upgrade::versions(&data.run.injections)?;
     let (old, new) = (Colour::STALL, Colour::node(0));
-    let bar = |from_ns, to_ns, colour| Bar {
-        from: seconds(from_ns),
-        to: seconds(to_ns),
-        colour,
-        opacity: 0.75,
-        words: Words::None,
-    };
     let row = |node: &String| {
         let switches_ns = upgrade::switches_ns(node, &data.run.injections, &data.run.observations);
         let edges_ns = [&[0], &switches_ns[..], &[data.end_ns]].concat();
         let periods = edges_ns.windows(2).zip([old, new].into_iter().cycle());
         let bars = periods
-            .map(|(period, colour)| bar(period[0], period[1], colour))
+            .map(|(period, colour)| Bar::new(period[0], period[1], colour, 0.75))
             .collect();
         let label = data.label(node);
         Row { label, bars }
