@@ -172,9 +172,7 @@ impl CiRun {
             .filter(|check| !failing.contains(check));
 
         let plan = file(records::PLAN).and_then(|path| load::plan(path.parent()?).ok());
-        let names = plan
-            .map(|plan| NodeNames::new(&plan.layout()))
-            .unwrap_or_default();
+        let names = plan.map_or_default(|plan| NodeNames::new(&plan.layout()));
         let mut checks = verdicts.map_or(Vec::new(), |file| file.verdicts);
         for check in &mut checks {
             check.summary = names.in_summary(check);

@@ -47,9 +47,7 @@ pub fn read(directory: &Path, plan: &Plan, reported: RunVerdict) -> Record {
     let worst = verdict.verdicts.first();
     let names = NodeNames::new(&plan.layout());
     Record {
-        sentence: worst
-            .map(|worst| checks::plain(&names.in_summary(worst)).into())
-            .unwrap_or_default(),
+        sentence: worst.map_or_default(|worst| checks::plain(&names.in_summary(worst)).into()),
         took_s: verdict
             .figures
             .as_ref()

@@ -83,9 +83,8 @@ pub fn of(folder: &Path) -> Option<Summary> {
         let names: Vec<&str> = names.filter_map(|name| name.as_str()).collect();
         names.join(",")
     };
-    let names = crate::run::load::plan(folder)
-        .map(|plan| NodeNames::new(&plan.layout()))
-        .unwrap_or_default();
+    let names =
+        crate::run::load::plan(folder).map_or_default(|plan| NodeNames::new(&plan.layout()));
     let name = name_of(folder);
     let worst = verdict.as_ref().and_then(|file| file.verdicts.first());
     Some(Summary {

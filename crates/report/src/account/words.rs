@@ -62,7 +62,7 @@ pub fn clause(detection: &Detection) -> String {
     }
     let name = name(detection);
     let fault = blame(detection);
-    let key = (detection.key.as_ref()).map_or(String::new(), |key| format!(" (key {key})"));
+    let key = (detection.key.as_ref()).map_or_default(|key| format!(" (key {key})"));
     let Some(at_ns) = detection.at_ns else {
         return name + &key;
     };
@@ -99,7 +99,7 @@ pub fn headline(detection: &Detection) -> String {
             if *lost == 1 { "was" } else { "were" },
             node(write),
             had(write),
-            (detection.key.as_ref()).map_or(String::new(), |key| format!(" to key {key}")),
+            (detection.key.as_ref()).map_or_default(|key| format!(" to key {key}")),
             moment(end_ns(write)),
             blame(detection),
         ),
@@ -119,8 +119,7 @@ fn blame(detection: &Detection) -> String {
         Blame::NoFaults => return ", without any fault".into(),
         Blame::BeforeAnyFault => return ", before any fault".into(),
         Blame::Several(_) | Blame::Unlinked(_) => {
-            return no_suspect(detection)
-                .map_or(String::new(), |why| format!("; no suspect: {why}"));
+            return no_suspect(detection).map_or_default(|why| format!("; no suspect: {why}"));
         }
         Blame::Fault { fault, .. } => fault,
     };
@@ -198,7 +197,7 @@ pub(crate) fn other_suspects(account: &Account) -> impl Iterator<Item = String> 
         let key = other
             .key
             .as_ref()
-            .map_or(String::new(), |key| format!(" (key {key})"));
+            .map_or_default(|key| format!(" (key {key})"));
         format!(
             "another {what}{key} has a different suspect, {name} at {}: {words}",
             moment(*from_ns)
@@ -211,7 +210,7 @@ pub(crate) fn logged(account: &Account) -> Option<String> {
     let line = account.quoted_line.as_ref()?;
     let at = line
         .at_ns
-        .map_or(String::new(), |at_ns| format!(" at {}", moment(at_ns)));
+        .map_or_default(|at_ns| format!(" at {}", moment(at_ns)));
     Some(format!("{} logged{at}: {}", line.source, line.text))
 }
 
@@ -384,7 +383,7 @@ fn period(from_ns: u64, to_ns: Option<u64>) -> String {
 
 /// Describes an operation with its outcome: `write 5: acknowledged`.
 pub(crate) fn with_outcome(operation: &Operation) -> String {
-    let error = (operation.error.as_ref()).map_or(String::new(), |error| format!(" ({error})"));
+    let error = (operation.error.as_ref()).map_or_default(|error| format!(" ({error})"));
     let outcome = match operation.outcome {
         Outcome::Acknowledged => ": acknowledged".into(),
         Outcome::Answered => String::new(),
@@ -522,11 +521,10 @@ pub fn leaders(account: &Account) -> Vec<String> {
     let describe = |leader: &Leader| {
         let term = leader
             .term
-            .map_or(String::new(), |term| format!(" in term {term}"));
+            .map_or_default(|term| format!(" in term {term}"));
         let until = leader.to_ns.map_or("the end".into(), moment);
-        let rival = (leader.rival.as_ref()).map_or(String::new(), |rival| {
-            format!(", even after {rival} had begun to lead")
-        });
+        let rival = (leader.rival.as_ref())
+            .map_or_default(|rival| format!(", even after {rival} had begun to lead"));
 
         format!(
             "{} claimed to lead{term} from {} to {until}{rival}",

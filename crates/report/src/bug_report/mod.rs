@@ -120,9 +120,7 @@ fn files(kept: Option<&CrashState>, failed_state: Option<&CrashState>) -> String
 /// Says that the counts of a finding include other errors. Empty if they cannot.
 fn other_errors(finding: &Finding) -> String {
     let errors = finding.other_errors(code);
-    errors.map_or_else(String::new, |errors| {
-        format!("The counts include {errors}.\n")
-    })
+    errors.map_or_default(|errors| format!("The counts include {errors}.\n"))
 }
 
 /// Returns the report of a single run, on which no experiment was made.

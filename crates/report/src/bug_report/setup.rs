@@ -87,7 +87,7 @@ pub(super) fn steps_of_run(account: &Account) -> String {
 }
 
 fn load(load: &Load, verbs: &[String]) -> String {
-    let preload = load.old_keys.map_or(String::new(), |keys| {
+    let preload = load.old_keys.map_or_default(|keys| {
         format!(
             " load {} (a further client changes some of them later),",
             counted(keys, "old key")
@@ -219,9 +219,8 @@ fn list<const N: usize>(facts: [(&str, Option<String>); N]) -> String {
 
 fn node(setup: &NodeSetup) -> String {
     let name = cell(&setup.node);
-    let image = (setup.image.as_ref()).map_or(String::new(), |image| {
-        format!(" in the image {}", code(image))
-    });
+    let image =
+        (setup.image.as_ref()).map_or_default(|image| format!(" in the image {}", code(image)));
 
     let part = |caption: String, lines: &[String]| match lines {
         [] => String::new(),

@@ -82,7 +82,7 @@ fn without_service(data: &Data<'_>, moment_ns: Option<u64>) -> String {
         None => format!("never for {shortest} or more"),
         Some(longest) => format!(
             "{}{} in all, in {} of at least {shortest}; the longest took {} from {} on ({})",
-            moment_ns.map_or(String::new(), |ns| under_that_fault(data, ns)),
+            moment_ns.map_or_default(|ns| under_that_fault(data, ns)),
             units::duration(data.outages.inside_ns(0, data.end_ns)),
             units::counted(data.outages.all.len() as u64, "outage"),
             units::duration(longest.length_ns()),

@@ -31,7 +31,7 @@ pub fn headline(account: &Account, symptom: Option<&Symptom>, most: usize) -> St
     }
     let name = words::name(detection);
     let node = detection.node.as_deref();
-    let on_node = node.map_or(String::new(), |node| format!(" on {node}"));
+    let on_node = node.map_or_default(|node| format!(" on {node}"));
     let with_line = |subject: String| match &detection.line {
         Some(line) => format!(
             "{subject}: {}",
@@ -132,7 +132,7 @@ fn from_summary(detection: &Detection, symptom: Option<&Symptom>, most: usize) -
         }
         _ if (1..=most).contains(&summary.chars().count()) => summary.into(),
         Some(symptom) => {
-            symptom.title() + &key(detection).map_or(String::new(), |key| format!(" (key {key})"))
+            symptom.title() + &key(detection).map_or_default(|key| format!(" (key {key})"))
         }
         None => format!("the check {} failed", detection.check),
     }
@@ -188,14 +188,14 @@ pub fn sentence(account: &Account) -> String {
     let first_line = explanation.lines().next().unwrap_or_default();
     let at = detection
         .at_ns
-        .map_or(String::new(), |at_ns| format!(" at {}", moment(at_ns)));
+        .map_or_default(|at_ns| format!(" at {}", moment(at_ns)));
 
     let sentence = match (&detection.kind, lost_write(account)) {
         (Kind::Gone { .. }, Some(write)) => of_loss(detection, write),
         (Kind::Undone(name), Some(write)) if name == AnomalyKind::LostAppend.name() => of_loss(detection, write),
         _ if !account.scene.cycle.is_empty() => "Each of these transactions must have come before the next, and the last before the first".into(),
         (Kind::OwnTest(name), _) if detection.wrong.is_some() => {
-            let place = detection.node.as_ref().map_or(String::new(), |node| format!(" on {node}"));
+            let place = detection.node.as_ref().map_or_default(|node| format!(" on {node}"));
             format!("The command {name}{place}{at}")
         }
         (Kind::Crash, _) => format!("{}{at}", first_line.trim_end_matches('.')),
@@ -244,7 +244,7 @@ fn of_loss(detection: &Detection, write: &Operation) -> String {
         "{} acknowledged \"{}\"{} at {}, but {missing}",
         words::node(write),
         clipped(&write.words, LONGEST_OPERATION),
-        unnamed_key.map_or(String::new(), |key| format!(" on key {key}")),
+        unnamed_key.map_or_default(|key| format!(" on key {key}")),
         moment(words::end_ns(write)),
     )
 }

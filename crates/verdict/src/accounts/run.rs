@@ -141,9 +141,7 @@ impl Run {
             notes,
             not_tested: NotTested::lines(&file.not_tested),
             judgement: judgement.filter(|judgement| judgement.events > 0),
-            environment: (recorded.ending)
-                .map(|ending| ending.environment)
-                .unwrap_or_default(),
+            environment: (recorded.ending).map_or_default(|ending| ending.environment),
         }
         .explained()
     }

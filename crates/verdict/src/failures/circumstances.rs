@@ -65,10 +65,7 @@ pub(super) fn of(run: Records<'_>, figures: &Figures, failures: &[CheckFailure])
         damaged_files: damaged_files(run, &Scope::WHOLE_RUN),
         damaged_elsewhere: Vec::new(),
         failed_sync: follows_failed_sync(run, &Scope::WHOLE_RUN),
-        clues: run
-            .ending
-            .map(|ending| ending.clues.clone())
-            .unwrap_or_default(),
+        clues: run.ending.map_or_default(|ending| ending.clues.clone()),
         ..Circumstances::of_system(&run.plan.target.system)
     }
 }

@@ -51,11 +51,7 @@ impl Finding {
 
     /// Returns the patterns of the files that its example has lost, and that another failed run has kept.
     fn cleared_files(&self) -> Vec<String> {
-        let suspects = self
-            .examination
-            .inquiry()
-            .map(Inquiry::suspects)
-            .unwrap_or_default();
+        let suspects = self.examination.inquiry().map_or_default(Inquiry::suspects);
         if suspects.is_empty() {
             return Vec::new();
         }

@@ -13,11 +13,7 @@ use records::run::inspection::CrashCalls;
 
 /// Returns true if the same code writes the files of both patterns.
 pub(super) fn writes_both(crash: Option<&CrashCalls>, file: &str, other: &str) -> bool {
-    let stack = |file, kind| {
-        crash
-            .map(|crash| last_stack(crash, file, kind))
-            .unwrap_or_default()
-    };
+    let stack = |file, kind| crash.map_or_default(|crash| last_stack(crash, file, kind));
     let left = stack(file, DiskCall::Write);
     let right = stack(other, DiskCall::Write);
 

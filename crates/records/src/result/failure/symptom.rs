@@ -160,8 +160,7 @@ impl Symptom {
         let place = self
             .service
             .as_ref()
-            .map(|service| format!(" in {service}"))
-            .unwrap_or_default();
+            .map_or_default(|service| format!(" in {service}"));
 
         match self.class {
             _ if self.is_of_first_start() => format!("{cluster} has {key}"),

@@ -111,9 +111,7 @@ fn failure(
     };
     let key = |seen: &Seen| history.columns().key(seen.event as usize).cloned();
     let words = |seen: &Seen, operation: &Involved| {
-        let on = key(seen)
-            .map(|key| format!(" on {key}"))
-            .unwrap_or_default();
+        let on = key(seen).map_or_default(|key| format!(" on {key}"));
         let plain = || format!("{} of {}", operation.f, operation.value);
         let what = operation.words.clone().unwrap_or_else(plain);
         format!("the {what}{on} got revision {}", seen.revision)

@@ -381,10 +381,7 @@ impl<'e, 'a> Core<'e, 'a> {
             Some(kind) => kind.verb,
             None => "operation",
         };
-        let on_key = part
-            .key
-            .map(|key| format!(" on the key {key}"))
-            .unwrap_or_default();
+        let on_key = part.key.map_or_default(|key| format!(" on the key {key}"));
 
         let breach = self.evidence.breach(Rule::Serves, time_ns.clone(), &self.span.core, |under| {
             format!(
