@@ -3,7 +3,6 @@
 
 use console::counts::counted;
 use std::fmt;
-use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
@@ -111,14 +110,5 @@ impl AckGuarantee {
 impl fmt::Display for Replication {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
-    }
-}
-
-impl FromStr for Replication {
-    type Err = ();
-
-    fn from_str(text: &str) -> Result<Replication, ()> {
-        let known = Replication::NAMED.into_iter();
-        known.into_iter().find(|mode| mode.name() == text).ok_or(())
     }
 }
