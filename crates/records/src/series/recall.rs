@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 
 use crate::result::failure::Failure;
+use crate::run::run_end::CpuTime;
 
 /// Name that stands for the healthy node in place of a bug.
 pub const HEALTHY: &str = "none";
@@ -25,6 +26,9 @@ pub struct Try {
     pub episodes: u32,
     /// Length of the try in seconds, with starts and checks.
     pub spent_s: f64,
+    /// CPU time of its episodes.
+    #[serde(default)]
+    pub cpu: CpuTime,
     /// Time in seconds until the end of the first episode whose history was wrong. `None` if no client saw
     /// anything wrong.
     pub clients_s: Option<f64>,

@@ -36,25 +36,27 @@ const TABLE: &str = "recall.md";
 pub fn run(args: &RecallArgs) -> Result<RunVerdict, Error> {
     Kind::RecallTable.check(&args.out.join(TABLE), "--out")?;
 
-    let (table, is_accused, is_partial) = match &args.published {
+    let (all, is_partial, (table, is_accused)) = match &args.published {
         Some(folder) => {
             let bugs = published::read(folder, &args.bugs)?;
             let (all, is_partial) = hunt(published::hunts(&bugs, args)?, args)?;
-            let (table, is_accused) = published_table::markdown(&bugs, &all);
-            (table, is_accused, is_partial)
+            let judged = published_table::markdown(&bugs, &all, budget(args).as_secs_f64());
+            (all, is_partial, judged)
         }
         None => {
             let (all, is_partial) = hunt(planted::hunts(args)?, args)?;
             let table = planted_table::markdown(&all, args.system.is_none());
-            (table, planted::is_accused(&all), is_partial)
+            let is_accused = planted::is_accused(&all);
+            (all, is_partial, (table, is_accused))
         }
     };
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let day = host_info::utc_compact();
     let page = format!(
-        "{} on {cores} cores, {}:\n\n{table}",
+        "{} on {cores} cores, {}:\n\n{}{table}",
         code(&command(args)),
-        &day[..8]
+        &day[..8],
+        cost(&all)
     );
     let path = args.out.join(TABLE);
     write_whole(&path, page.as_bytes()).map_err(|error| cannot_write(&path, &error))?;
@@ -64,6 +66,17 @@ pub fn run(args: &RecallArgs) -> Result<RunVerdict, Error> {
         (false, true) => RunVerdict::Unknown,
         (false, false) => RunVerdict::Valid,
     })
+}
+
+/// Returns a paragraph with Ordeal's share of the CPU time, if any episode has measured its CPU time.
+fn cost(tries: &[Try]) -> String {
+    let ordeal_s: f64 = tries.iter().map(|searched| searched.cpu.ordeal_s).sum();
+    let nodes_s: f64 = tries.iter().map(|searched| searched.cpu.nodes_s).sum();
+    if ordeal_s == 0.0 {
+        return String::new();
+    }
+    let percent = 100.0 * ordeal_s / (ordeal_s + nodes_s);
+    format!("Ordeal itself used {percent:.0} % of the CPU time of the episodes.\n\n")
 }
 
 /// Does the tries that the journal lacks. Returns all, and whether some are still missing.

@@ -1,5 +1,6 @@
 //! The tries of `ordeal recall`. Each is a swarm with several episodes at a time, or a series of aimed runs.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::path::Path;
 use std::sync::Mutex;
@@ -155,6 +156,8 @@ impl<'a> Tries<'a> {
             self.budget,
             Search {
                 goal: &hunt.goal,
+                budget: self.budget,
+                is_late: Cell::new(false),
                 so_far,
             },
         )?;
@@ -190,6 +193,9 @@ fn name(planned: &Try) -> String {
 /// A try on its way.
 struct Search<'a> {
     goal: &'a Goal,
+    budget: Duration,
+    /// True once the budget has ended.
+    is_late: Cell<bool>,
     so_far: Try,
 }
 
@@ -208,6 +214,11 @@ impl Observer for Search<'_> {
                 record.sentence
             ));
             return Ok(());
+        }
+
+        if self.goal.is_planted() && record.worked_s > self.budget.as_secs_f64() {
+            self.so_far.episodes += 1;
+            return files::remove(directory).map_err(|error| cannot_write(directory, &error));
         }
 
         // Such an episode stays on the disk, because its failure is a false alarm or a real bug of the node.
@@ -244,8 +255,14 @@ impl Observer for Search<'_> {
         Ok(())
     }
 
+    fn tick(&self, worked: Duration, _planned: Duration) {
+        self.is_late.set(worked > self.budget);
+    }
+
+    /// A verdict after the budget is a miss, so only a search for false alarms waits for its last episodes.
     fn is_satisfied(&self) -> bool {
-        self.goal.is_reached(&self.so_far)
+        let has_missed = self.is_late.get() && self.so_far.episodes > 0;
+        self.goal.is_reached(&self.so_far) || has_missed && !matches!(self.goal, Goal::Nothing)
     }
 }
 
@@ -266,6 +283,10 @@ fn is_unrelated(record: &Record, directory: &Path) -> bool {
 fn add(so_far: &mut Try, record: Record, outcome: &Outcome) {
     so_far.episodes += 1;
     so_far.spent_s = record.worked_s;
+    if let Some(cpu) = record.figures.as_ref().and_then(|figures| figures.cpu) {
+        so_far.cpu.nodes_s += cpu.nodes_s;
+        so_far.cpu.ordeal_s += cpu.ordeal_s;
+    }
     so_far.fired |= recall::has_fired(&outcome.folder);
     let Some(verdict) = record::verdict(&outcome.folder).filter(|_| !record.failures.is_empty())
     else {
