@@ -50,13 +50,16 @@ macro_rules! or_reply {
     };
 }
 
-/// Begins a step, or leaves the function if a trap fails it or holds it.
+/// Begins a step of the request's thread and returns its author, or leaves the function if a trap fails it or holds it.
 macro_rules! step {
-    ($kernel:expr, $thread:expr, $author:expr, $call:ident, $subject:expr, $reply:ident) => {
-        if let Err(trapped) = $kernel.0.step($thread, $author, DiskCall::$call, &$subject) {
-            return $kernel.refuse(trapped, $thread, $author, move || $reply.error(Errno::EIO));
+    ($kernel:expr, $request:ident, $call:ident, $subject:expr, $reply:ident) => {{
+        let thread = $request.pid();
+        let author = $kernel.0.author(thread);
+        if let Err(trapped) = $kernel.0.step(thread, author, DiskCall::$call, &$subject) {
+            return $kernel.refuse(trapped, thread, author, move || $reply.error(Errno::EIO));
         }
-    };
+        author
+    }};
 }
 
 /// Answers the kernel's calls for one disk. The flags are for files that are opened with `O_DIRECT`.
@@ -422,15 +425,8 @@ impl Filesystem for Kernel {
         reply: ReplyAttr,
     ) {
         if let Some(length) = changes.size {
-            let author = self.0.author(request.pid());
-            step!(
-                self,
-                request.pid(),
-                author,
-                Truncate,
-                Subject::Bytes(id.0, length..length),
-                reply
-            );
+            let subject = Subject::Bytes(id.0, length..length);
+            let author = step!(self, request, Truncate, subject, reply);
             or_reply!(self.fate(author, Call::Free, id.0).result(), reply);
             or_reply!(self.0.resize(author, id.0, length), reply);
         }
@@ -526,17 +522,10 @@ impl Filesystem for Kernel {
         _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        let author = self.0.author(request.pid());
-        step!(
-            self,
-            request.pid(),
-            author,
-            Create,
-            Subject::Name(&named(parent, name)),
-            reply
-        );
+        let name = named(parent, name);
+        let author = step!(self, request, Create, Subject::Name(&name), reply);
         let make = |path: &Path| fs::create_dir(path);
-        let made = self.0.make(author, named(parent, name), owner, mode, make);
+        let made = self.0.make(author, name, owner, mode, make);
         self.entry(made, reply);
     }
 
@@ -568,17 +557,10 @@ impl Filesystem for Kernel {
         name: &OsStr,
         reply: ReplyEntry,
     ) {
-        let author = self.0.author(request.pid());
-        step!(
-            self,
-            request.pid(),
-            author,
-            Create,
-            Subject::Name(&named(parent, name)),
-            reply
-        );
+        let name = named(parent, name);
+        let author = step!(self, request, Create, Subject::Name(&name), reply);
         let linked = self.0.entry(author, |names| {
-            names.link(id.0, named(parent, name))?;
+            names.link(id.0, name)?;
             names.tree.attributes(id.0)
         });
         self.entry(linked, reply);
@@ -586,15 +568,7 @@ impl Filesystem for Kernel {
 
     fn unlink(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
         let name = named(parent, name);
-        let author = self.0.author(request.pid());
-        step!(
-            self,
-            request.pid(),
-            author,
-            Delete,
-            Subject::Name(&name),
-            reply
-        );
+        let author = step!(self, request, Delete, Subject::Name(&name), reply);
         let removed = self.0.names_as(author).remove(name);
         empty(removed, reply);
     }
@@ -615,15 +589,7 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let (from, to) = (named(parent, name), named(new_parent, new_name));
-        let author = self.0.author(request.pid());
-        step!(
-            self,
-            request.pid(),
-            author,
-            Rename,
-            Subject::Renamed(&from, &to),
-            reply
-        );
+        let author = step!(self, request, Rename, Subject::Renamed(&from, &to), reply);
         self.0.cache.renamed(parent.0, new_parent.0);
         let done = if flags == RenameFlags::RENAME_EXCHANGE {
             self.0.names_as(author).exchange(from, to)
@@ -677,17 +643,10 @@ impl Filesystem for Kernel {
         _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let author = self.0.author(request.pid());
-        step!(
-            self,
-            request.pid(),
-            author,
-            Create,
-            Subject::Name(&named(parent, name)),
-            reply
-        );
+        let name = named(parent, name);
+        let author = step!(self, request, Create, Subject::Name(&name), reply);
         let make = |path: &Path| File::create_new(path).map(drop);
-        let made = self.0.make(author, named(parent, name), owner, mode, make);
+        let made = self.0.make(author, name, owner, mode, make);
         self.created(request, made, flags, reply);
     }
 
@@ -754,6 +713,7 @@ impl Filesystem for Kernel {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
+        let thread = request.pid();
         let written = offset..offset + data.len() as u64;
         let is_write_back = flags.contains(WriteFlags::FUSE_WRITE_CACHE);
         let reply = WriteReply {
@@ -778,11 +738,13 @@ impl Filesystem for Kernel {
         } else {
             let author = or_reply!(self.0.opened(handle.0), reply).author;
             let subject = Subject::Bytes(id.0, written.clone());
-            step!(self, request.pid(), author, Write, subject, reply);
+            if let Err(trapped) = self.0.step(thread, author, DiskCall::Write, &subject) {
+                return self.refuse(trapped, thread, author, move || reply.error(Errno::EIO));
+            }
             self.fate_at(author, Call::Write, id.0, Some(written))
         };
 
-        let (kernel, thread) = (self.clone(), request.pid());
+        let kernel = self.clone();
         let write = move |data: &[u8]| {
             if !is_write_back {
                 kernel.note_append(thread, handle, mode, offset + data.len() as u64);
@@ -821,15 +783,7 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let opened = or_reply!(self.0.opened(handle.0), reply);
-        let author = self.0.author(request.pid());
-        step!(
-            self,
-            request.pid(),
-            author,
-            Truncate,
-            Subject::File(id.0),
-            reply
-        );
+        let author = step!(self, request, Truncate, Subject::File(id.0), reply);
         let call = if mode.contains(FallocateFlags::FALLOC_FL_PUNCH_HOLE) {
             Call::Free
         } else {
