@@ -29,6 +29,14 @@ pub(super) enum Found {
     OnDisk,
 }
 
+/// The part of a file or directory that a program syncs.
+pub(super) struct SyncRange {
+    pub(super) file: Id,
+    pub(super) bytes: Range<u64>,
+    /// True for `fdatasync(2)`.
+    pub(super) only_data: bool,
+}
+
 impl Names {
     /// Writes all of `data`.
     pub(super) fn write(
@@ -163,16 +171,11 @@ impl Names {
     }
 
     /// Syncs a directory or bytes of a file, as `fsync(2)` does, or `fdatasync(2)` with `only_data`.
-    pub(super) fn sync(&mut self, file: Id, bytes: Range<u64>, only_data: bool) -> io::Result<()> {
+    pub(super) fn sync(&mut self, range: &SyncRange) -> io::Result<()> {
+        let file = range.file;
         // A file that no program has found since a power loss is stale.
         self.tree.cached(file)?;
-        self.recorded.sync(
-            &self.tree,
-            file,
-            bytes.clone(),
-            only_data,
-            SyncOutcome::Done,
-        );
+        self.recorded.sync(&self.tree, range, SyncOutcome::Done);
 
         let now = self.next_moment();
         let directories = &Vec::from_iter(self.tree.directories_above(file));
@@ -182,8 +185,8 @@ impl Names {
             let sync = FileSync {
                 file,
                 directories,
-                bytes,
-                only_data,
+                bytes: range.bytes.clone(),
+                only_data: range.only_data,
             };
             self.volatile.sync_file(now, &sync)
         };
@@ -192,18 +195,11 @@ impl Names {
     }
 
     /// Notes a sync that a fault has failed or faked.
-    pub(super) fn spoil_sync(
-        &mut self,
-        file: Id,
-        bytes: Range<u64>,
-        only_data: bool,
-        outcome: SyncOutcome,
-    ) {
-        self.recorded
-            .sync(&self.tree, file, bytes.clone(), only_data, outcome);
+    pub(super) fn spoil_sync(&mut self, range: &SyncRange, outcome: SyncOutcome) {
+        self.recorded.sync(&self.tree, range, outcome);
         if outcome == SyncOutcome::Failed {
             self.next_moment();
-            self.volatile.fail_sync(file, &bytes);
+            self.volatile.fail_sync(range.file, &range.bytes);
         }
     }
 
@@ -214,7 +210,12 @@ impl Names {
             if !is_left_out(&self.tree.shown_paths(file)) {
                 self.volatile.sync_data(file);
             } else if fails {
-                self.spoil_sync(file, WHOLE, false, SyncOutcome::Failed);
+                let range = SyncRange {
+                    file,
+                    bytes: WHOLE,
+                    only_data: false,
+                };
+                self.spoil_sync(&range, SyncOutcome::Failed);
             }
         }
 

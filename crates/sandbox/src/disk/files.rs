@@ -17,7 +17,6 @@ use fuser::{FileAttr, FileType, INodeNo, Mode, Notifier, Owner};
 use nix::fcntl::FallocateFlags;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
-use recording::SyncOutcome;
 
 use super::append::finished_writes;
 use super::attributes::hand_over;
@@ -25,6 +24,7 @@ use super::authors::Author;
 use super::cache::Cache;
 use super::cached_pages::CachedPages;
 use super::call_log::{self, CallLog, Outcome, Tracer};
+use super::data::SyncRange;
 use super::holes;
 use super::lost::Lost;
 use super::maps::Maps;
@@ -224,33 +224,15 @@ impl Files {
     ///
     /// The sync does not reach the disk below. This disk knows by itself what is durable, and nodes that share the one
     /// below would wait for each other's syncs.
-    pub(super) fn sync(
-        &self,
-        thread: u32,
-        opened: &Open,
-        bytes: Range<u64>,
-        only_data: bool,
-    ) -> io::Result<()> {
+    pub(super) fn sync(&self, thread: u32, author: Author, range: &SyncRange) -> io::Result<()> {
         let mut names = self.names();
-        names.sync(opened.id, bytes, only_data)?;
+        names.sync(range)?;
 
-        lock(&self.faults_of(opened.author).calls).finish_sync(thread);
+        lock(&self.faults_of(author).calls).finish_sync(thread);
         drop(names);
 
         std::thread::sleep(SYNC);
         Ok(())
-    }
-
-    /// Notes a sync that a fault has failed or faked.
-    pub(super) fn spoil_sync(
-        &self,
-        opened: &Open,
-        bytes: Range<u64>,
-        only_data: bool,
-        outcome: SyncOutcome,
-    ) {
-        self.names()
-            .spoil_sync(opened.id, bytes, only_data, outcome);
     }
 
     /// Returns the result of a large read if it lies within a hole.

@@ -25,6 +25,7 @@ use super::authors::Author;
 use super::cache::NOT_KEPT;
 use super::cached_pages::BLOCK;
 use super::caller::Caller;
+use super::data::SyncRange;
 use super::files::{Files, LARGEST_WRITE, Open, Subject};
 use super::maps::OWN_FLAG;
 use super::msync;
@@ -163,10 +164,15 @@ impl Kernel {
         lock(&opened.cached.append).take();
 
         let files = self.0.clone();
+        let range = SyncRange {
+            file: opened.id,
+            bytes,
+            only_data,
+        };
         let subject = Subject::File(opened.id);
         if let Err(trapped) = files.step(thread, opened.author, DiskCall::Sync, &subject) {
             if trapped.1 == Passage::Fails {
-                files.spoil_sync(&opened, bytes, only_data, SyncOutcome::Failed);
+                files.names().spoil_sync(&range, SyncOutcome::Failed);
             }
             let thread = if thread == 0 { opened.opener } else { thread };
             return self.refuse(trapped, thread, opened.author, move || {
@@ -186,14 +192,14 @@ impl Kernel {
                     .waits_for_sync(fate, || files.faults_of(opened.author).rules.stalls(&paths))?;
             }
             if let Err(error) = fate.result() {
-                files.spoil_sync(&opened, bytes, only_data, SyncOutcome::Failed);
+                files.names().spoil_sync(&range, SyncOutcome::Failed);
                 return Err(error);
             }
             if fate.lies {
-                files.spoil_sync(&opened, bytes, only_data, SyncOutcome::Faked);
+                files.names().spoil_sync(&range, SyncOutcome::Faked);
                 return Ok(());
             }
-            files.sync(thread, &opened, bytes, only_data)
+            files.sync(thread, opened.author, &range)
         };
         let work = move || done(sync());
         match fate.holds_up() {

@@ -11,6 +11,7 @@ use recording::{
     SyncOutcome, Writer,
 };
 
+use super::data::SyncRange;
 use super::maps::Maps;
 use super::names::Step;
 use super::old_bytes::read;
@@ -125,22 +126,21 @@ impl Recorded {
     pub(super) fn sync(
         &self,
         tree: &Tree,
-        id: Id,
-        bytes: Range<u64>,
-        only_data: bool,
+        range: &SyncRange,
         outcome: SyncOutcome,
     ) -> Option<Position> {
         let mut writer = self.writer()?;
         let recorded = |id| writer.file(tree.inode_below(id)?);
+        let directories = tree.directories_above(range.file);
         let event = DiskEvent::Sync {
-            call: if only_data {
+            call: if range.only_data {
                 SyncCall::Fdatasync
             } else {
                 SyncCall::Fsync
             },
-            file: Some(recorded(id)?),
-            directories: tree.directories_above(id).filter_map(recorded).collect(),
-            bytes,
+            file: Some(recorded(range.file)?),
+            directories: directories.filter_map(recorded).collect(),
+            bytes: range.bytes.clone(),
             outcome,
         };
         writer.push(event)
