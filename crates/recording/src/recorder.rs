@@ -334,18 +334,9 @@ impl Writer<'_> {
         })
     }
 
-    /// Adds a further piece of a call to the write that has its earlier pieces. Returns false if the piece needs an event of
+    /// Adds a further piece of a call to the write that has its earlier pieces. Returns `None` if the piece needs an event of
     /// its own.
     pub fn extend_write(
-        &mut self,
-        inode: u64,
-        piece: &Piece<'_>,
-        modified: Option<SystemTime>,
-    ) -> bool {
-        self.try_to_extend(inode, piece, modified).is_some()
-    }
-
-    fn try_to_extend(
         &mut self,
         inode: u64,
         piece: &Piece<'_>,

@@ -57,15 +57,12 @@ impl Timeline {
         Timeline::replay(recording, None, start)
     }
 
-    pub(crate) fn of_copy(
+    /// Applies the events to the model at their start. For a copy, that is the model after the crash of its `parent`.
+    pub(crate) fn replay(
         recording: Recording,
-        parent: Arc<Timeline>,
-        crashed: &Crashed,
+        parent: Option<Arc<Timeline>>,
+        mut model: Model,
     ) -> Timeline {
-        Timeline::replay(recording, Some(parent), crashed.after.clone())
-    }
-
-    fn replay(recording: Recording, parent: Option<Arc<Timeline>>, mut model: Model) -> Timeline {
         let mut checkpoints = vec![model.clone()];
         let mut due = model.position + LEAST_DISTANCE;
         for event in &recording.events {

@@ -129,7 +129,7 @@ impl Workspace {
     ) -> Option<Timeline> {
         let built = self.built.take();
         let (recording, inodes) = recorder.take()?;
-        let timeline = Timeline::of_copy(recording, parent.clone(), crashed);
+        let timeline = Timeline::replay(recording, Some(parent.clone()), crashed.after.clone());
 
         // An incomplete recording does not say which files the copy has changed.
         if let Some(mut built) = built.filter(|_| timeline.early_end().is_none()) {

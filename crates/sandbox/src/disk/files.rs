@@ -329,21 +329,6 @@ impl Files {
         data: &[u8],
         origin: Origin,
     ) -> io::Result<()> {
-        self.write_below(opened, offset, data, origin)?;
-        self.read_back.note_write(opened.inode);
-        if let Some(values) = self.faults_of(opened.author).values.get() {
-            values.scan(opened, offset, data);
-        }
-        Ok(())
-    }
-
-    fn write_below(
-        &self,
-        opened: &Open,
-        offset: u64,
-        data: &[u8],
-        origin: Origin,
-    ) -> io::Result<()> {
         let mut names = self.names_as(opened.author);
         if self.is_unmounted.load(Relaxed) {
             return Err(io::Error::from_raw_os_error(libc::EIO));
@@ -352,7 +337,14 @@ impl Files {
         if self.is_shared() {
             names.will_write(opened.id)?;
         }
-        names.write(opened, offset, data, origin)
+        names.write(opened, offset, data, origin)?;
+        drop(names);
+
+        self.read_back.note_write(opened.inode);
+        if let Some(values) = self.faults_of(opened.author).values.get() {
+            values.scan(opened, offset, data);
+        }
+        Ok(())
     }
 
     /// Records the volume of a file that a thread opens for writing, if the thread belongs to this node's container.
@@ -676,16 +668,6 @@ impl Files {
         let files = names.unsynced_files().into_iter();
         let paths = files.flat_map(|id| names.tree.shown_paths(id));
         paths.chain([PathBuf::new()]).collect()
-    }
-
-    /// Syncs all files and names, except those for whose paths `is_left_out` is true. If it `fails`, their pages are dropped.
-    pub(super) fn sync_all(
-        &self,
-        author: Author,
-        is_left_out: impl Fn(&[PathBuf]) -> bool,
-        fails: bool,
-    ) {
-        self.names_as(author).sync_all(is_left_out, fails);
     }
 
     /// Makes everything durable, and then changes the content of the files below with a function.

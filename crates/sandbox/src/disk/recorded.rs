@@ -74,7 +74,8 @@ impl Recorded {
         let Some(mut writer) = self.writer() else {
             return;
         };
-        if origin == Origin::SameCall && writer.extend_write(inode, piece, modified(file)) {
+        let is_same_call = origin == Origin::SameCall;
+        if is_same_call && writer.extend_write(inode, piece, modified(file)).is_some() {
             return;
         }
 

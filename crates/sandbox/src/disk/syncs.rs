@@ -151,7 +151,7 @@ impl Syncs {
         let fails = fate.error.is_some();
         let is_spoiled = |paths: &[PathBuf]| (fails || fate.lies) && rules.spoils_syncs(paths);
         for (disk, author) in disks {
-            disk.sync_all(author, is_spoiled, fails);
+            disk.names_as(author).sync_all(is_spoiled, fails);
         }
         if !fails && !fate.lies {
             lock(&self.files.calls).finish_sync(thread);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::SeqCst;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -95,7 +95,7 @@ impl Link {
 
     /// Sets the rule that `owner` wants from now on. [`Rule::Pass`] removes it.
     pub(super) fn want(&self, owner: u64, rule: Rule) {
-        let mut wanted = self.wanted();
+        let mut wanted = lock(&self.wanted);
         match rule {
             Rule::Pass => wanted.remove(&owner),
             rule => wanted.insert(owner, rule),
@@ -127,14 +127,10 @@ impl Link {
 
     /// Removes the rules of all owners.
     pub(super) fn heal(&self) {
-        let mut wanted = self.wanted();
+        let mut wanted = lock(&self.wanted);
         wanted.clear();
         self.rule
             .send_if_modified(|now| std::mem::take(now) != Rule::Pass);
-    }
-
-    fn wanted(&self) -> MutexGuard<'_, BTreeMap<u64, Rule>> {
-        lock(&self.wanted)
     }
 }
 

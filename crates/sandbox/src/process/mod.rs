@@ -26,7 +26,7 @@ use std::io;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{self, Signal};
@@ -175,7 +175,7 @@ impl Process {
     /// The kernel refuses.
     pub fn ask_to_end(&self, by: Signal) -> io::Result<()> {
         // Only the holder of the lock can reap the process. So its ID cannot belong to another one.
-        let mut inner = self.lock();
+        let mut inner = lock(&self.inner);
         if self.reap(&mut inner)?.is_none() {
             signal::kill(Pid::from_raw(self.pid as i32), by)?;
         }
@@ -187,8 +187,7 @@ impl Process {
     /// # Errors
     /// The kernel refuses.
     pub fn exit(&self) -> io::Result<Option<Exit>> {
-        let mut inner = self.lock();
-        self.reap(&mut inner)
+        self.reap(&mut lock(&self.inner))
     }
 
     /// Waits for the end of the process, and blocks the thread. `None` if it still lives after
@@ -229,10 +228,6 @@ impl Process {
             inner.exit = Some(Exit::read(status, &self.log, self.log_begin));
         }
         Ok(inner.exit.clone())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        lock(&self.inner)
     }
 }
 
