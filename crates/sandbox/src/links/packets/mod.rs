@@ -350,18 +350,18 @@ impl Carrier {
         let last = self.wires.len() - 1;
         let wire = from.wire(last);
         let bytes = (frame.len() - OFFLOAD) as u64;
-        let mut parcel = Parcel {
-            link: None,
+        let line = link(from, to).and_then(|link| self.lines.get(&link));
+        let Some(line) = line.cloned() else {
+            return veth::send(&self.wires[to.wire(last)], &frame);
+        };
+
+        let link = line.id;
+        let parcel = Parcel {
+            link,
             wire: to.wire(last),
             frame,
             came: Instant::now(),
         };
-        let link = link(from, to);
-        let line = link.and_then(|link| Some((link, self.lines.get(&link)?.clone())));
-        let Some((link, line)) = line else {
-            return veth::send(&self.wires[parcel.wire], &parcel.frame);
-        };
-        parcel.link = Some(link);
         let write = packet::write(&parcel.frame[OFFLOAD..]);
         if let Some(write) = write {
             line.saw(write);
@@ -454,8 +454,7 @@ impl Carrier {
 
     fn deliver(&self, parcel: Parcel) {
         veth::send(&self.wires[parcel.wire], &parcel.frame);
-        let line = parcel.link.and_then(|link| self.lines.get(&link));
-        if let Some(line) = line {
+        if let Some(line) = self.lines.get(&parcel.link) {
             if let Some(tap) = line.tap.get() {
                 tap.add(line.id, &parcel.frame[OFFLOAD..], "delivered");
             }

@@ -1,7 +1,6 @@
 //! A queue of delayed and held packets. Packets of a link keep their order, except those put aside.
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, BinaryHeap, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use rand::{Rng, RngExt as _};
@@ -16,31 +15,10 @@ const RELEASED: Duration = Duration::from_millis(1500);
 /// A packet and its destination.
 #[derive(Clone, Debug)]
 pub(super) struct Parcel {
-    pub(super) link: Option<LinkId>,
+    pub(super) link: LinkId,
     pub(super) wire: usize,
     pub(super) frame: Vec<u8>,
     pub(super) came: Instant,
-}
-
-/// A queued packet: the time at which it leaves, its number in the order of arrival, and the
-/// packet. The last field is true if later packets of its link wait for it.
-struct Waiting(Instant, u64, Parcel, bool);
-
-impl PartialEq for Waiting {
-    fn eq(&self, other: &Waiting) -> bool {
-        self.cmp(other) == Ordering::Equal
-    }
-}
-impl Eq for Waiting {}
-impl PartialOrd for Waiting {
-    fn partial_cmp(&self, other: &Waiting) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-impl Ord for Waiting {
-    fn cmp(&self, other: &Waiting) -> Ordering {
-        (self.0, self.1).cmp(&(other.0, other.1))
-    }
 }
 
 /// The state of the queue for one link.
@@ -60,7 +38,9 @@ struct Lane {
 /// The delayed and held packets of all links.
 #[derive(Default)]
 pub(super) struct Queue {
-    heap: BinaryHeap<Reverse<Waiting>>,
+    /// Packets by the time at which they leave, and by their number in the order of arrival. The flag is true if later
+    /// packets of the link wait for the packet.
+    delayed: BTreeMap<(Instant, u64), (Parcel, bool)>,
     lanes: BTreeMap<LinkId, Lane>,
     count: u64,
 }
@@ -68,15 +48,14 @@ pub(super) struct Queue {
 impl Queue {
     /// Returns the time at which the next packet leaves.
     pub(super) fn due(&self) -> Option<Instant> {
-        self.heap.peek().map(|Reverse(first)| first.0)
+        self.delayed.first_key_value().map(|((due, _), _)| *due)
     }
 
     /// Removes and returns the next packet, if it may leave now.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Parcel> {
         self.due().filter(|due| *due <= now)?;
-        let Reverse(Waiting(_, _, parcel, in_order)) = self.heap.pop()?;
-        let lane = parcel.link.and_then(|link| self.lanes.get_mut(&link));
-        if let Some(lane) = lane.filter(|_| in_order) {
+        let (_, (parcel, in_order)) = self.delayed.pop_first()?;
+        if let Some(lane) = self.lanes.get_mut(&parcel.link).filter(|_| in_order) {
             lane.waiting = lane.waiting.saturating_sub(1);
         }
         Some(parcel)
@@ -91,10 +70,7 @@ impl Queue {
     /// Adds a packet that leaves after `delay`, and after all earlier packets of its link. `rate`
     /// is the link's maximum rate in bytes per second. 0 means no limit.
     pub(super) fn put(&mut self, parcel: Parcel, delay: Duration, rate: u64) {
-        let Some(link) = parcel.link else {
-            return self.push(parcel.came, parcel, false);
-        };
-        let lane = self.lanes.entry(link).or_default();
+        let lane = self.lanes.entry(parcel.link).or_default();
         let mut due = parcel.came + delay;
         if rate > 0 {
             let takes = Duration::from_secs_f64(parcel.frame.len() as f64 / rate as f64);
@@ -116,10 +92,7 @@ impl Queue {
     /// Holds a packet until its link is released. `gap` is the mean pause before it leaves then.
     /// Returns false if the link already holds too much.
     pub(super) fn hold(&mut self, parcel: Parcel, gap: Duration) -> bool {
-        let Some(link) = parcel.link else {
-            return false;
-        };
-        let lane = self.lanes.entry(link).or_default();
+        let lane = self.lanes.entry(parcel.link).or_default();
         let fits = lane.bytes + parcel.frame.len() <= MOST;
         if fits {
             lane.gap = gap;
@@ -149,24 +122,17 @@ impl Queue {
             .min(RELEASED / u32::try_from(held.len()).unwrap_or(u32::MAX).max(1) / 2);
         let mut due = Instant::now();
         due = lane.last.map_or(due, |last| due.max(last));
-        let due_all: Vec<Instant> = held
-            .iter()
-            .map(|_| {
-                due += gap.mul_f64(rng.random_range(0.0..2.0));
-                due
-            })
-            .collect();
-        lane.last = Some(due);
         lane.waiting += held.len();
-        for (due, parcel) in due_all.into_iter().zip(held) {
+        for parcel in held {
+            due += gap.mul_f64(rng.random_range(0.0..2.0));
             self.push(due, parcel, true);
         }
+        self.lanes.entry(link).or_default().last = Some(due);
     }
 
     fn push(&mut self, due: Instant, parcel: Parcel, in_order: bool) {
         self.count += 1;
-        let waiting = Waiting(due, self.count, parcel, in_order);
-        self.heap.push(Reverse(waiting));
+        self.delayed.insert((due, self.count), (parcel, in_order));
     }
 }
 
@@ -180,7 +146,7 @@ mod tests {
 
     fn parcel(name: u8, came: Instant) -> Parcel {
         Parcel {
-            link: Some(LINK),
+            link: LINK,
             wire: 2,
             frame: vec![name; 100],
             came,
