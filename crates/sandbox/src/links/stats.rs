@@ -1,7 +1,8 @@
 //! Statistics of one link: counters, and a ring buffer of its last frames. Each chunk of bytes
 //! takes one short lock.
 
-use std::sync::{Mutex, MutexGuard};
+use std::collections::VecDeque;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 pub use sandbox_types::links::FrameRecord;
@@ -28,31 +29,27 @@ pub(super) enum Fate {
 #[derive(Debug)]
 pub(super) struct LinkStats(Mutex<Pages>);
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Pages {
     counters: Counters,
     /// Ring buffer of the last frames. Once it is full, a new frame replaces the oldest one.
-    ring: Vec<FrameRecord>,
-    oldest: usize,
+    ring: VecDeque<FrameRecord>,
     /// Number of frames that were ever added to the ring buffer.
     remembered: u64,
 }
 
 impl LinkStats {
     pub(super) fn new() -> LinkStats {
-        let ring = Vec::with_capacity(REMEMBERED);
         LinkStats(Mutex::new(Pages {
-            counters: Counters::default(),
-            ring,
-            oldest: 0,
-            remembered: 0,
+            ring: VecDeque::with_capacity(REMEMBERED),
+            ..Pages::default()
         }))
     }
 
     /// Records bytes of one direction of one connection. `frames` is the parser for this direction.
     /// O(bytes), because of the checksum.
     pub(super) fn book(&self, frames: &mut Frames, mut bytes: &[u8], fate: Fate, at: Instant) {
-        let mut pages = self.lock();
+        let mut pages = lock(&self.0);
         pages.traffic(fate).bytes += bytes.len() as u64;
         while let Some(piece) = frames.take(bytes) {
             let (Piece::Part(taken) | Piece::Last(taken, _) | Piece::Opaque(taken)) = piece;
@@ -71,41 +68,34 @@ impl LinkStats {
 
     /// Records the payload of a packet, whose bytes the switch counts by itself.
     pub(super) fn remember_packet(&self, bytes: usize, fate: Fate, at: Instant) {
-        self.lock().remember(Frame::opaque(bytes), fate, at);
+        lock(&self.0).remember(Frame::opaque(bytes), fate, at);
     }
 
     /// Changes the counters under the lock.
     pub(super) fn count(&self, change: impl FnOnce(&mut Counters)) {
-        change(&mut self.lock().counters);
+        change(&mut lock(&self.0).counters);
     }
 
     pub(super) fn counters(&self) -> Counters {
-        self.lock().counters
+        lock(&self.0).counters
     }
 
     /// Returns the last frames, the oldest first.
     #[cfg(test)]
     pub(super) fn recent(&self) -> Vec<FrameRecord> {
-        let pages = self.lock();
-        let (newer, older) = pages.ring.split_at(pages.oldest);
-        [older, newer].concat()
+        lock(&self.0).ring.iter().copied().collect()
     }
 
     /// Returns the frames after the first `known` ones, the oldest first. The second value is how
     /// many of these the buffer no longer has. The third one is the number of all frames so far.
     /// O(frames).
     pub(super) fn after(&self, known: u64) -> (Vec<FrameRecord>, u64, u64) {
-        let pages = self.lock();
+        let pages = lock(&self.0);
         let fresh = pages.remembered.saturating_sub(known);
         let kept = fresh.min(pages.ring.len() as u64);
-        let (newer, older) = pages.ring.split_at(pages.oldest);
         let skip = pages.ring.len() - kept as usize;
-        let seen = older.iter().chain(newer).skip(skip).copied().collect();
+        let seen = pages.ring.range(skip..).copied().collect();
         (seen, fresh - kept, pages.remembered)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Pages> {
-        lock(&self.0)
     }
 }
 
@@ -129,12 +119,10 @@ impl Pages {
         };
 
         self.remembered += 1;
-        if self.ring.len() < REMEMBERED {
-            self.ring.push(seen);
-        } else {
-            self.ring[self.oldest] = seen;
-            self.oldest = (self.oldest + 1) % REMEMBERED;
+        if self.ring.len() == REMEMBERED {
+            self.ring.pop_front();
         }
+        self.ring.push_back(seen);
     }
 }
 
