@@ -59,7 +59,7 @@ pub struct Route {
 }
 
 /// The links of a cluster. Dropping them ends all proxies and their connections.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Links {
     lines: BTreeMap<LinkId, (SocketAddr, Arc<Link>)>,
     _threads: Vec<ProxyThread>,
@@ -111,19 +111,13 @@ impl Links {
         Ok(Links {
             lines,
             _threads: threads,
-            switch: None,
-            capture: Mutex::default(),
+            ..Links::default()
         })
     }
 
     /// Creates no links: nodes dial each other directly, and rules have no effect.
     pub fn none() -> Links {
-        Links {
-            lines: BTreeMap::new(),
-            _threads: Vec::new(),
-            switch: None,
-            capture: Mutex::default(),
-        }
+        Links::default()
     }
 
     /// Creates links of packets between the nodes with these addresses, from 1, and between nodes and clients (number
@@ -145,9 +139,8 @@ impl Links {
                 .into_iter()
                 .map(|(id, line)| (id, (nowhere, line)))
                 .collect(),
-            _threads: Vec::new(),
             switch: Some(switch),
-            capture: Mutex::default(),
+            ..Links::default()
         })
     }
 
