@@ -10,6 +10,9 @@ use std::process::{Child, Command};
 use std::sync::{Arc, OnceLock, mpsc};
 use std::{io, thread};
 
+use nix::errno::Errno;
+use nix::sys::resource::{Resource, setrlimit};
+
 use crate::clock::Clock;
 use crate::descriptors;
 use crate::disk::Syncs;
@@ -129,22 +132,12 @@ fn spawn_here(
         command.pre_exec(move || {
             // In its own session the process does not get Ctrl-C from the terminal. Only the
             // harness does, which heals all faults first.
-            if libc::setsid() < 0 {
-                return Err(io::Error::last_os_error());
-            }
-            if libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL) != 0 {
-                return Err(io::Error::last_os_error());
-            }
+            Errno::result(libc::setsid())?;
+            Errno::result(libc::prctl(libc::PR_SET_PDEATHSIG, libc::SIGKILL))?;
             // The harness raised its own limit. A program under test gets the user's original
             // limit.
             if let Some((soft, hard)) = limits {
-                let limit = libc::rlimit {
-                    rlim_cur: soft,
-                    rlim_max: hard,
-                };
-                if libc::setrlimit(libc::RLIMIT_NOFILE, &limit) != 0 {
-                    return Err(io::Error::last_os_error());
-                }
+                setrlimit(Resource::RLIMIT_NOFILE, soft, hard)?;
             }
             // If the harness ended before `prctl`, the kernel never sends the signal.
             if libc::getppid() as u32 != harness {
