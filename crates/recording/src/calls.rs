@@ -233,26 +233,23 @@ impl Description<'_> {
             fate: Fate::Kept,
         };
 
-        match &event.body {
-            Body::Mark(Mark::Reply(reply)) => call.subject = (self.operations)(reply.invocation),
-            Body::Disk {
-                event: DiskEvent::Change(change),
-                ..
-            } => {
+        if let Body::Mark(Mark::Reply(reply)) = &event.body {
+            call.subject = (self.operations)(reply.invocation);
+            return Some(call);
+        }
+
+        match event.on_disk()? {
+            DiskEvent::Change(change) => {
                 self.describe_change(&mut call, position, change)?;
                 if self.timeline.is_output(event) {
                     call.call = CallKind::Output;
                     call.printed = self.last_line(position, change);
                 }
             }
-            Body::Disk {
-                event:
-                    DiskEvent::Sync {
-                        call: sync,
-                        file,
-                        outcome,
-                        ..
-                    },
+            DiskEvent::Sync {
+                call: sync,
+                file,
+                outcome,
                 ..
             } if call.node.is_some() => {
                 call.call = match sync {
@@ -268,15 +265,12 @@ impl Description<'_> {
                     SyncOutcome::Faked => Fate::Faked,
                 };
             }
-            Body::Disk {
-                event: DiskEvent::RangeSynced(file),
-                ..
-            } if call.node.is_some() => {
+            DiskEvent::RangeSynced(file) if call.node.is_some() => {
                 call.call = CallKind::SyncFileRange;
                 call.subject = self.path_at(position, *file);
                 call.fate = Fate::NotDurable;
             }
-            Body::Mark(_) | Body::Disk { .. } => return None,
+            _ => return None,
         }
         Some(call)
     }

@@ -289,13 +289,8 @@ impl<F: AsyncFnMut(&Crashed) -> Option<Retest>> Search<'_, F> {
     }
 
     fn is_sync(&self, position: Position) -> bool {
-        matches!(
-            &self.timeline.event(position).body,
-            Body::Disk {
-                event: DiskEvent::Sync { .. },
-                ..
-            }
-        )
+        let event = self.timeline.event(position);
+        matches!(event.on_disk(), Some(DiskEvent::Sync { .. }))
     }
 
     fn last_call_before(&self, position: Position) -> Option<Position> {
@@ -375,8 +370,8 @@ fn without_chosen_losses(description: &Description<'_>) -> CrashCause {
     let with_failed_sync: Vec<FileId> = damaged.map(|(file, _)| *file).collect();
     let failed_sync = (0..position).rev().find(|position| {
         matches!(
-            &timeline.event(*position).body,
-            Body::Disk { event: DiskEvent::Sync { file: Some(file), outcome: SyncOutcome::Failed, .. }, .. }
+            timeline.event(*position).on_disk(),
+            Some(DiskEvent::Sync { file: Some(file), outcome: SyncOutcome::Failed, .. })
                 if with_failed_sync.contains(file)
         )
     });
@@ -433,8 +428,8 @@ fn relies_on_range_sync(timeline: &Timeline, state: &State, lost: Position) -> b
     let file = timeline.change_at(lost).and_then(Change::file);
     (lost..state.position).any(|position| {
         matches!(
-            &timeline.event(position).body,
-            Body::Disk { event: DiskEvent::RangeSynced(synced), .. } if Some(*synced) == file
+            timeline.event(position).on_disk(),
+            Some(DiskEvent::RangeSynced(synced)) if Some(*synced) == file
         )
     })
 }

@@ -213,6 +213,24 @@ pub struct Watched {
     pub is_early: bool,
 }
 
+impl Event {
+    /// Returns `None` for a mark.
+    pub(crate) fn on_disk(&self) -> Option<&DiskEvent> {
+        match &self.body {
+            Body::Disk { event, .. } => Some(event),
+            Body::Mark(_) => None,
+        }
+    }
+
+    /// Returns the change that a program has made. `None` for all other events.
+    pub(crate) fn change(&self) -> Option<&Change> {
+        match self.on_disk()? {
+            DiskEvent::Change(change) => Some(change),
+            _ => None,
+        }
+    }
+}
+
 impl Change {
     /// Returns the file that the change is about. An exchange has two, and gives `None`.
     pub(crate) fn file(&self) -> Option<FileId> {

@@ -162,15 +162,13 @@ impl Timeline {
     pub(crate) fn changed_files(&self) -> BTreeSet<FileId> {
         let mut files = BTreeSet::new();
         for (_, event) in self.events() {
-            match &event.body {
-                Body::Disk {
-                    event: DiskEvent::Change(change),
-                    ..
-                } => files.extend(change.directories().chain(change.file())),
-                Body::Disk {
-                    event: DiskEvent::Settled(changes),
-                    ..
-                } => files.extend(changes.iter().filter_map(Change::file)),
+            match event.on_disk() {
+                Some(DiskEvent::Change(change)) => {
+                    files.extend(change.directories().chain(change.file()))
+                }
+                Some(DiskEvent::Settled(changes)) => {
+                    files.extend(changes.iter().filter_map(Change::file))
+                }
                 _ => {}
             }
         }
@@ -231,13 +229,7 @@ impl Timeline {
     }
 
     pub(crate) fn change_at(&self, position: Position) -> Option<&Change> {
-        match &self.event(position).body {
-            Body::Disk {
-                event: DiskEvent::Change(change),
-                ..
-            } => Some(change),
-            Body::Disk { .. } | Body::Mark(_) => None,
-        }
+        self.event(position).change()
     }
 
     /// Returns the kill at the position of a power loss. `None` for a kill, and where no kill can be simulated.

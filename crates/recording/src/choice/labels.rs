@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use sandbox_types::disk::pattern;
 
-use crate::event::{Body, Change, DiskEvent, FileId};
+use crate::event::{Change, FileId};
 use crate::model::Model;
 use crate::timeline::Timeline;
 
@@ -116,11 +116,7 @@ fn lives(timeline: &Timeline) -> HashMap<FileId, Life> {
     let mut model = timeline.first_model();
     let mut lives: HashMap<FileId, Life> = HashMap::new();
     for (_, event) in timeline.events() {
-        let Body::Disk {
-            event: DiskEvent::Change(change),
-            ..
-        } = &event.body
-        else {
+        let Some(change) = event.change() else {
             continue;
         };
         // Only the names matter here, and writes are most of the events.

@@ -189,7 +189,7 @@ impl Timeline {
             let mut changed = image.changed_files(first).filter(|file| *file != directory);
             let has_files = changed.any(|file| image.is_within(file, &[directory], first));
             let is_synced = self.events().any(|(_, event)| {
-                matches!(&event.body, Body::Disk { event: DiskEvent::Sync { file, .. }, .. } if *file == Some(directory))
+                matches!(event.on_disk(), Some(DiskEvent::Sync { file, .. }) if *file == Some(directory))
             });
             if !has_files && !is_synced {
                 directories.push(directory);
