@@ -221,6 +221,11 @@ impl<F: Copy + Eq + Hash, U: Clone> Journal<F, U> {
         self.0.iter().map(Arc::as_ref)
     }
 
+    /// Returns the position of the newest entry.
+    pub fn last_position(&self) -> Option<Position> {
+        self.0.back().map(|entry| entry.position)
+    }
+
     /// Returns the entry of the call at a position.
     pub fn at(&self, position: Position) -> Option<&Entry<F, U>> {
         let found = self

@@ -88,18 +88,12 @@ impl Crashed {
     /// Returns true if this is a kill that leaves unsynced changes, which a later power loss could discard.
     pub fn leaves_unsynced_changes(&self) -> bool {
         let ready = self.after.ready;
-        let mut files = self
-            .after
-            .disks
-            .iter()
-            .flat_map(|disk| disk.files().values());
-        let mut entries = self
-            .after
-            .disks
-            .iter()
-            .flat_map(|disk| disk.journal().entries());
-        files.any(|unsynced| unsynced.last_position() >= ready)
-            || entries.any(|entry| Some(entry.position) >= ready)
+        self.after.disks.iter().any(|disk| {
+            let mut files = disk.files().values();
+            let mut entries = disk.journal().entries();
+            files.any(|unsynced| unsynced.last_position() >= ready)
+                || entries.any(|entry| Some(entry.position) >= ready)
+        })
     }
 }
 

@@ -263,14 +263,9 @@ impl Search<'_> {
             .iter()
             .zip(&self.steps)
             .any(|(disk, steps)| {
-                let newest_entry = disk
-                    .journal()
-                    .entries()
-                    .next_back()
-                    .map(|entry| entry.position);
                 let mut files = disk.files().values();
                 steps.last_change > Some(request)
-                    && (newest_entry > Some(request)
+                    && (disk.journal().last_position() > Some(request)
                         || files.any(|file| file.last_position() > Some(request)))
             });
         signs.extend(is_unsynced.then_some("with unsynced changes"));

@@ -192,10 +192,7 @@ fn with_one_state(model: &Model, point: &Point) -> Vec<Survivors> {
     if point.occasion != Occasion::AfterData {
         let has_unsynced = model.disks.iter().any(|disk| {
             let mut files = disk.files().values();
-            disk.journal()
-                .entries()
-                .next_back()
-                .is_some_and(|entry| entry.position >= floor)
+            disk.journal().last_position() >= Some(floor)
                 || files.any(|file| file.has_failed_writes() || file.last_position() >= Some(floor))
         });
         possible.extend(has_unsynced.then_some(Survivors::Nothing));
@@ -206,8 +203,7 @@ fn with_one_state(model: &Model, point: &Point) -> Vec<Survivors> {
         let names = unsynced_names(model, point.disk, floor)
             .take(MOST_ALONE)
             .count();
-        let newest_entry = model.disks[point.disk].journal().entries().next_back();
-        let has_entries = newest_entry.is_some_and(|entry| entry.position >= floor);
+        let has_entries = model.disks[point.disk].journal().last_position() >= Some(floor);
         possible.extend((files > 0 && has_entries).then_some(Survivors::Names));
         if files > 1 {
             possible.extend((0..files as u8).map(Survivors::AllButFile));
