@@ -11,11 +11,9 @@ mod page;
 #[cfg(test)]
 mod tests;
 
-use std::fmt;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::num::NonZeroUsize;
-use std::ops::Sub;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -146,11 +144,6 @@ impl Shim {
         self.page.disk_full.store(full.into(), Ordering::Relaxed);
     }
 
-    /// Returns true if writes fail with ENOSPC.
-    pub fn disk_full(&self) -> bool {
-        self.page.disk_full.load(Ordering::Relaxed) != 0
-    }
-
     /// Lets no write and no sync of a file below the folder return, until this is called with `false`.
     pub fn set_disk_hangs(&self, hangs: bool) {
         self.page.disk_hangs.store(hangs.into(), Ordering::Relaxed);
@@ -212,40 +205,6 @@ pub struct Effect {
     pub syncs_refused: u64,
     /// Syncs that failed with EIO.
     pub syncs_failed: u64,
-}
-
-impl Sub for Effect {
-    type Output = Effect;
-
-    fn sub(self, before: Effect) -> Effect {
-        Effect {
-            attached: self.attached.saturating_sub(before.attached),
-            writes_refused: self.writes_refused.saturating_sub(before.writes_refused),
-            syncs_refused: self.syncs_refused.saturating_sub(before.syncs_refused),
-            syncs_failed: self.syncs_failed.saturating_sub(before.syncs_failed),
-        }
-    }
-}
-
-/// Prints one or several parts, such as `14 writes and 3 syncs refused` or `syncs failed: 1`.
-/// Without any effect it prints `no effect`.
-impl fmt::Display for Effect {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let mut parts = vec![];
-        if self.writes_refused + self.syncs_refused > 0 {
-            parts.push(format!(
-                "{} writes and {} syncs refused",
-                self.writes_refused, self.syncs_refused
-            ));
-        }
-        if self.syncs_failed > 0 {
-            parts.push(format!("syncs failed: {}", self.syncs_failed));
-        }
-        match parts.is_empty() {
-            true => f.write_str("no effect"),
-            false => f.write_str(&parts.join(", ")),
-        }
-    }
 }
 
 /// Maps the control page and never unmaps it. This costs one page of memory per node.

@@ -83,7 +83,8 @@ fn the_sync_that_is_named_fails_and_no_other() {
     assert!(!bench.shim.sync_error_pending());
     assert_eq!(puppet.ask(&request), [0; 11]);
     assert_eq!(bench.shim.effect().syncs_failed, 1);
-    assert_eq!(bench.shim.effect().to_string(), "syncs failed: 1");
+    let effect = bench.shim.effect();
+    assert_eq!((effect.writes_refused, effect.syncs_refused), (0, 0));
 }
 
 #[test]
@@ -115,7 +116,7 @@ fn a_full_disk_refuses_everything_that_takes_space_until_it_is_healed() {
     assert_eq!((effect.writes_refused, effect.syncs_refused), (7, 2));
     bench.shim.heal();
     assert_eq!(puppet.ask(&request), [0; 11]);
-    assert_eq!(bench.shim.effect() - effect, Effect::default());
+    assert_eq!(bench.shim.effect(), effect);
 }
 
 #[test]
