@@ -171,10 +171,7 @@ fn obeyed(end: &siginfo, zombie: Pid, signal: i32, had_handler: bool) -> bool {
 
 fn handles(process: Pid, signal: i32) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
-    let mask = status
-        .lines()
-        .find_map(|line| u64::from_str_radix(line.strip_prefix("SigCgt:")?.trim(), 16).ok());
-    mask.is_some_and(|mask| mask >> (signal - 1) & 1 == 1)
+    crate::trace::signals(&status, "SigCgt:") >> (signal - 1) & 1 == 1
 }
 
 /// Enters the container, and executes the program.

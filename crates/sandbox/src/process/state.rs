@@ -69,9 +69,7 @@ pub(super) fn numbers_in(folder: &str) -> impl Iterator<Item = u32> + use<> {
 
 /// Returns true if a set of signals in a `status` file, such as `SigPnd:`, has this signal.
 pub(crate) fn has_signal(status: &str, set: &str, signal: Signal) -> bool {
-    let mask = status.lines().find_map(|line| line.strip_prefix(set));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & 1 << (signal as i32 - 1) != 0)
+    crate::trace::signals(status, set) & 1 << (signal as i32 - 1) != 0
 }
 
 /// Returns the third field, the state. The second field is a name in brackets, which may itself

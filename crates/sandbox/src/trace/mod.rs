@@ -175,7 +175,7 @@ pub(crate) fn proc_file(thread: Pid, name: &str) -> String {
 }
 
 /// Returns a set of signals in the status of a thread, such as `SigPnd:`. Signal 1 is the lowest bit.
-fn signals(status: &str, set: &str) -> u64 {
+pub(crate) fn signals(status: &str, set: &str) -> u64 {
     let mask = status.lines().find_map(|line| line.strip_prefix(set));
     let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
     mask.unwrap_or_default()
