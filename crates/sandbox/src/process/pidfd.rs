@@ -32,10 +32,7 @@ impl PidFd {
     /// Linux is older than 5.3, or no file descriptor is free.
     pub(super) fn open(pid: u32) -> io::Result<PidFd> {
         // SAFETY: the call takes two integers and does not access our memory.
-        let fd = unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) };
-        if fd < 0 {
-            return Err(io::Error::last_os_error());
-        }
+        let fd = Errno::result(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })?;
         // SAFETY: the kernel has just created this descriptor, and nothing else owns it. It is
         // closed on exec.
         Ok(PidFd(unsafe { OwnedFd::from_raw_fd(fd as i32) }))
