@@ -251,8 +251,7 @@ impl Injector for RequestPoint {
 
     fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
         let mut drawn = weighted(&MEANS, rng);
-        let kill = KILL.name;
-        if view.promises.void_under.iter().any(|void| void == kill) {
+        if view.promises.are_void_under(KILL.name) {
             drawn = drawn.without_kill();
         }
         let asked = settings.word("means");

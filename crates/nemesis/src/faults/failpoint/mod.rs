@@ -182,7 +182,7 @@ pub fn foreign_address(stimulus: &Stimulus) -> Option<String> {
 
 impl Point {
     fn draw(view: &View, settings: &Settings, rng: &mut StdRng) -> Point {
-        let is_promised = |name: &str| !view.promises.void_under.iter().any(|void| void == name);
+        let is_promised = |name: &str| !view.promises.are_void_under(name);
         let weight = |weight: u32, fault: &Fault, can_act: bool| {
             weight * u32::from(can_act && is_promised(fault.name))
         };
