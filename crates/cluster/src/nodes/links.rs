@@ -70,7 +70,7 @@ impl LinkControl<'_> {
     pub fn crossed(self, links: &[(NodeId, NodeId)]) -> Counters {
         let snapshot = self.0.links.counters();
         let wanted = |id: LinkId| links.contains(&(NodeId(id.from), NodeId(id.to)));
-        snapshot.only(wanted).total()
+        snapshot.total_of(wanted)
     }
 
     /// Returns the messages between nodes since the last call with the same `known`, with one batch

@@ -83,24 +83,17 @@ impl Sub for Counters {
 pub struct Snapshot(pub BTreeMap<LinkId, Counters>);
 
 impl Snapshot {
-    /// Returns the counters of the links for which `wanted` returns true.
-    pub fn only(&self, wanted: impl Fn(LinkId) -> bool) -> Snapshot {
-        Snapshot(
-            self.0
-                .iter()
-                .filter(|(id, _)| wanted(**id))
-                .map(|(id, c)| (*id, *c))
-                .collect(),
-        )
+    /// Returns the sum over the links for which `wanted` returns true.
+    pub fn total_of(&self, wanted: impl Fn(LinkId) -> bool) -> Counters {
+        let mut sum = Counters::default();
+        for (_, counters) in self.0.iter().filter(|(id, _)| wanted(**id)) {
+            sum += *counters;
+        }
+        sum
     }
 
     /// Returns the sum over all links.
     pub fn total(&self) -> Counters {
-        self.0
-            .values()
-            .fold(Counters::default(), |mut sum, counters| {
-                sum += *counters;
-                sum
-            })
+        self.total_of(|_| true)
     }
 }
