@@ -63,8 +63,6 @@ pub struct Totals {
     pub fail: AtomicU64,
     /// Operations of unknown outcome.
     pub info: AtomicU64,
-    /// Successful final reads.
-    pub final_ok: AtomicU64,
     /// Latencies of the successful operations without final reads.
     pub latencies: Histogram,
     /// Set when the history cannot be written.
@@ -517,11 +515,11 @@ impl Interpreter {
             worker.process = worker.new_process(count);
         }
         if kind == Kind::Ok && !open.is_final {
-            let took = time.saturating_sub(open.since).as_nanos();
-            (self.totals.latencies).add(u64::try_from(took).unwrap_or(u64::MAX));
+            let took = time.saturating_sub(open.since);
+            self.totals.latencies.add(nanos(took));
         }
         match kind {
-            Kind::Ok if open.is_final => self.totals.final_ok.fetch_add(1, Relaxed),
+            Kind::Ok if open.is_final => 0,
             Kind::Ok => self.totals.ok.fetch_add(1, Relaxed),
             Kind::Fail if is_mismatch => self.totals.mismatches.fetch_add(1, Relaxed),
             Kind::Fail => self.totals.fail.fetch_add(1, Relaxed),
