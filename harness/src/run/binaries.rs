@@ -19,6 +19,13 @@ pub struct Binaries {
     pub shim: PathBuf,
 }
 
+impl Binaries {
+    /// Returns the new program of an upgrade, which reads the files of both programs, or else the only program.
+    pub fn newest<'a>(&'a self, plan: &'a records::plan::Plan) -> &'a Path {
+        plan.target.upgrade_to.as_ref().unwrap_or(&self.system)
+    }
+}
+
 /// Cargo profile for a node that is slow to build and fast to run.
 const FASTEST: &str = "fastest";
 

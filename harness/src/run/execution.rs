@@ -122,7 +122,7 @@ impl Execution<'_> {
 
         let mut environment = environment();
         environment.extend(digests);
-        let mut ending = self.ending(testbed, recorded, environment);
+        let mut ending = self.ending(testbed, &recorded, environment);
 
         let write = |ending: &mut RunEnd| self.write_ending(ending, &cluster, &results_disk);
         if let Some(sdk) = cluster.sdk() {
@@ -398,22 +398,15 @@ impl Execution<'_> {
     fn ending(
         &self,
         testbed: Testbed<'_>,
-        mut recorded: PhaseRecords,
+        recorded: &PhaseRecords,
         environment: Vec<(String, String)>,
     ) -> RunEnd {
         let cluster = testbed.cluster;
-        recorded.description = phases::description::of(testbed, &recorded.commands, environment);
-
-        // The new program of an upgrade reads the files of both.
-        let newest = self
-            .plan
-            .target
-            .upgrade_to
-            .as_ref()
-            .unwrap_or(&self.binaries.system);
-        recorded.integrity = phases::integrity::run(cluster, newest);
-
         let mut ending = recorded.flatten();
+        ending.environment = environment;
+        phases::description::add(testbed, &recorded.commands, &mut ending);
+        phases::integrity::run(cluster, self.binaries.newest(self.plan), &mut ending);
+
         let untested = durability::not_tested(self.plan, self.database);
         ending.not_tested.extend(untested);
         cluster

@@ -120,14 +120,8 @@ impl<'a> Copies<'a> {
         binaries: &'a Binaries,
         for_clients: &'a Handle,
     ) -> Copies<'a> {
-        // The new program of an upgrade reads the files of both.
         let mut plan = first.plan.clone();
-        let binary = plan
-            .target
-            .upgrade_to
-            .as_ref()
-            .unwrap_or(&binaries.system)
-            .clone();
+        let binary = binaries.newest(first.plan).to_owned();
         plan.target.binary = plan.target.upgrade_to.take().or(plan.target.binary);
         plan.stimulus.concurrency = MOST_CLIENTS.min(plan.layout().serving().into());
 

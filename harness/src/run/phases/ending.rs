@@ -2,9 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::description::Description;
 use super::faults::MainPhase;
-use super::integrity::Integrity;
 use super::reads::{DoneReads, Reads};
 use super::recovery::{Outcome, Recovery};
 use super::shutdown::Logs;
@@ -34,8 +32,6 @@ pub(in crate::run) struct PhaseRecords {
     pub(in crate::run) not_tested: Vec<NotTested>,
     pub(in crate::run) logs: Logs,
     pub(in crate::run) is_interrupted: bool,
-    pub(in crate::run) description: Description,
-    pub(in crate::run) integrity: Integrity,
 }
 
 impl PhaseRecords {
@@ -71,14 +67,13 @@ impl PhaseRecords {
         }
     }
 
-    /// Returns the stored form. It lacks the sizes of files and most trouble of the machine, which change until it is written.
+    /// Returns the stored form. It lacks the description of the run and the state of the data directories. It also lacks
+    /// the sizes of files and most trouble of the machine, which change until it is written.
     pub(in crate::run) fn flatten(&self) -> RunEnd {
         let PhaseRecords {
             main,
             commands,
             logs,
-            description,
-            integrity,
             ..
         } = self;
         let recovery = self.recovery.as_ref();
@@ -91,10 +86,8 @@ impl PhaseRecords {
             (commands.not_tested.iter().chain(&self.not_tested)).chain(&logs.unsearched);
 
         RunEnd {
-            format: records::Format,
             interrupted: self.is_interrupted,
             stopped_by_violation: main.is_decided,
-            replays_state: false,
             began_monotonic_ns: Some(main.began_monotonic_ns),
             main_phase_ended_ns: main.ended_ns,
             main_phase_completed: !main.is_interrupted,
@@ -143,18 +136,8 @@ impl PhaseRecords {
             clue_lines: logs.clues.clone(),
             unnoticed: logs.unnoticed_damage.clone(),
 
-            verified: integrity.verified,
-            damaged_directories: integrity.damaged.clone(),
-            data_bytes: integrity.data_bytes,
-
-            environment: description.environment.clone(),
-            setups: description.setups.clone(),
-            command_setup: description.command_setup.clone(),
-
-            client_errors: None,
-            cpu: None,
-            files: BTreeMap::new(),
             machine: failed.map_or_else(MachineTrouble::default, |failed| failed.machine.clone()),
+            ..RunEnd::default()
         }
     }
 }

@@ -10,29 +10,16 @@ use sandbox::process::{Exit, ProcessTree, Surroundings};
 use cluster::Cluster;
 use cluster::deployment::white_box::WhiteBox;
 use records::node::NodeId;
-use records::run::run_end::DamagedDirectory;
+use records::run::run_end::{DamagedDirectory, RunEnd};
 use stdx::sparse_files;
 
-/// Record of the data directories.
-#[derive(Clone, Default)]
-pub(in crate::run) struct Integrity {
-    /// Number of those that the database's own tool has checked.
-    pub(in crate::run) verified: u64,
-    /// The directories that failed, each with the reason.
-    pub(in crate::run) damaged: Vec<DamagedDirectory>,
-    /// Disk space of the largest.
-    pub(in crate::run) data_bytes: Option<u64>,
-}
-
 /// Measures the files of each node. If the database has a check for them, `binary` runs that.
-pub(in crate::run) fn run(cluster: &Cluster, binary: &Path) -> Integrity {
-    let mut integrity = Integrity::default();
-
+pub(in crate::run) fn run(cluster: &Cluster, binary: &Path, ending: &mut RunEnd) {
     for node in cluster.nodes() {
         if let Some(white_box) = cluster.protocols().white_box {
-            integrity.verified += 1;
+            ending.verified += 1;
             if let Err(reason) = verify(cluster, white_box, binary, node) {
-                integrity.damaged.push(DamagedDirectory {
+                ending.damaged_directories.push(DamagedDirectory {
                     node: node.to_string(),
                     reason,
                 });
@@ -43,9 +30,8 @@ pub(in crate::run) fn run(cluster: &Cluster, binary: &Path) -> Integrity {
         let disks = cluster.disks();
         disks.edit_files(node, sparse_files::free_reserved);
         let bytes = disks.edit_files(node, sparse_files::disk_use);
-        integrity.data_bytes = integrity.data_bytes.max(Some(bytes));
+        ending.data_bytes = ending.data_bytes.max(Some(bytes));
     }
-    integrity
 }
 
 fn verify(
