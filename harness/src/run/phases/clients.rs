@@ -12,7 +12,7 @@ use workloads::ledger::Ledger;
 use workloads::ordered::Ordered;
 use workloads::{Context, Generator, Next};
 
-use super::Testbed;
+use super::{TAIL, Testbed};
 use crate::run::final_reads::Recording;
 use crate::run::interpreter::{CallEvent, Interpreter, Phase, Totals};
 use crate::run::pacing::Shared;
@@ -32,10 +32,10 @@ use stdx::sync::lock;
 pub(in crate::run) enum Pace {
     /// As soon as a client is free.
     Unlimited,
-    /// At most `rate` in a second. Operations that are too late are skipped.
-    ClosedLoop { rate: f64 },
-    /// At the times that `rate` sets. Operations that are too late wait for a client.
-    OpenLoop { rate: f64 },
+    /// At most at the rate of the plan. Operations that are too late are skipped.
+    ClosedLoop,
+    /// At the times that this rate sets. Operations that are too late wait for a client.
+    OpenLoop,
 }
 
 /// Clients at work.
@@ -51,6 +51,8 @@ pub(in crate::run) struct Clients {
     /// It keeps its state from one phase to the next.
     load: OnceLock<Arc<Mutex<Stoppable>>>,
     stopped: watch::Receiver<bool>,
+    /// Operations in a second that the plan asks for.
+    rate: f64,
     /// Number of the events in the history that this one continues.
     earlier_events: u64,
 }
@@ -131,6 +133,7 @@ impl Clients {
             outstanding: Arc::default(),
             load: OnceLock::new(),
             stopped: testbed.stop.sender.subscribe(),
+            rate: plan.stimulus.rate,
             earlier_events: 0,
         })
     }
@@ -195,6 +198,11 @@ impl Clients {
             .await;
     }
 
+    /// Lets the load go on for the time [`TAIL`], at the rate of the plan.
+    pub(in crate::run) async fn run_tail(&self) {
+        self.run_load(Instant::now() + TAIL, Pace::ClosedLoop).await;
+    }
+
     /// Lets the load go on for as long as `work` takes. Returns when no operation is open.
     pub(in crate::run) async fn run_load_during(&self, pace: Pace, work: impl Future<Output = ()>) {
         let (over, is_over) = watch::channel(false);
@@ -251,7 +259,7 @@ impl Clients {
     ) -> oneshot::Receiver<()> {
         let rate = match pace {
             Pace::Unlimited => 0.0,
-            Pace::ClosedLoop { rate } | Pace::OpenLoop { rate } => rate,
+            Pace::ClosedLoop | Pace::OpenLoop => self.rate,
         };
 
         let (finished, is_finished) = oneshot::channel();
@@ -259,7 +267,7 @@ impl Clients {
             generator,
             until,
             rate,
-            is_open: matches!(pace, Pace::OpenLoop { .. }),
+            is_open: matches!(pace, Pace::OpenLoop),
             is_final,
             finished,
         });

@@ -217,12 +217,9 @@ impl Faults<'_> {
             return;
         }
 
-        let rate = plan.stimulus.rate;
         while self.clients.has_load() && nemesis.needs_quiet_tail() {
             cluster.set_quiet(false);
-            self.clients
-                .run_load(Instant::now() + TAIL, Pace::ClosedLoop { rate })
-                .await;
+            self.clients.run_tail().await;
         }
     }
 
@@ -234,16 +231,14 @@ impl Faults<'_> {
         end: &watch::Sender<bool>,
     ) {
         let stimulus = &self.phases.testbed.plan.stimulus;
-        let rate = stimulus.rate;
         if stimulus.plays_sequences() {
-            let pace = Pace::ClosedLoop { rate };
-            return self.clients.run_load_during(pace, inject).await;
+            return self.clients.run_load_during(Pace::ClosedLoop, inject).await;
         }
 
         let pace = if stimulus.load.open_loop {
-            Pace::OpenLoop { rate }
+            Pace::OpenLoop
         } else {
-            Pace::ClosedLoop { rate }
+            Pace::ClosedLoop
         };
         let faults_and_tail = async {
             inject.await;
@@ -293,9 +288,7 @@ impl Faults<'_> {
             && !*end.borrow()
             && (self.awaits_upgrade(nemesis, until) || needs_a_little_more())
         {
-            let rate = plan.stimulus.rate;
-            let end = Instant::now() + TAIL;
-            self.clients.run_load(end, Pace::ClosedLoop { rate }).await;
+            self.clients.run_tail().await;
         }
     }
 }

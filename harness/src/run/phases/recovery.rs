@@ -170,9 +170,7 @@ async fn wait(
         }
 
         let began = cluster.began().elapsed();
-        let rate = plan.stimulus.rate;
-        let end = Instant::now() + TAIL;
-        clients.run_load(end, Pace::ClosedLoop { rate }).await;
+        clients.run_tail().await;
         Some(began)
     };
     let nodes = plan.for_workload().nodes;
@@ -207,7 +205,6 @@ async fn wait(
 /// true if they have worked.
 async fn complete_operations(testbed: Testbed<'_>, clients: &Clients) -> bool {
     let stimulus = &testbed.plan.stimulus;
-    let rate = stimulus.rate;
 
     // Only for registers and queues do the operations of sequences prove anything about the workload.
     let mut least = testbed.workload().map_or(0, |workload| workload.least());
@@ -217,8 +214,7 @@ async fn complete_operations(testbed: Testbed<'_>, clients: &Clients) -> bool {
 
     let mut rounds = 0;
     while rounds < MOST_EXTRA_ROUNDS && clients.totals().ok.load(Relaxed) < least {
-        let end = Instant::now() + TAIL;
-        clients.run_load(end, Pace::ClosedLoop { rate }).await;
+        clients.run_tail().await;
         rounds += 1;
     }
     rounds > 0
