@@ -37,7 +37,6 @@ use cluster::deployment::Reports;
 use console::exit::{self, Error, RunVerdict};
 use ending::PhaseRecords;
 use faults::{Faults, Injected};
-use nemesis::Nemesis;
 use nemesis::operator::Upgrade;
 use reads::Reads;
 use records::plan::Plan;
@@ -274,8 +273,16 @@ impl Phases<'_> {
         if cluster.reports() == Reports::Log {
             calls.drained().await;
         }
-        let options = self.recovery_options(&nemesis, main.ended_ns, calls);
-        let healed = options.writes_since;
+        let old_keys = self.old_keys.as_ref();
+        let for_old_data = old_keys.map_or(Duration::ZERO, OldKeys::recovery_time);
+        let healed = faults::writes_owed_since(&nemesis, main.ended_ns);
+        let options = recovery::Options {
+            extra_time: for_old_data + faults::backoff_left(cluster, &nemesis),
+            writes_since: healed,
+            calls,
+            known_deadline: self.known_deadline.as_ref(),
+        };
+
         let mut recovery = recovery::run(testbed, clients, options).await;
         recorded.not_tested = eventually::run(testbed, clients, healed, &mut recovery).await;
         if !recovery.is_cut_short() {
@@ -291,31 +298,13 @@ impl Phases<'_> {
         if self.has_sought_symptom(&recorded).await || self.is_stuck_for_shell(&recorded).await {
             recorded.main.is_decided = true;
         } else {
-            recorded.reads = reads::run(testbed, clients, &recovery, self.old_keys.as_ref()).await;
+            recorded.reads = reads::run(testbed, clients, &recovery, old_keys).await;
         }
 
         if matches!(recorded.reads, Reads::Done(_) | Reads::NoWorkload) {
             recorded.applied_logs = Some(reads::applied_logs(cluster).await);
         }
         recorded
-    }
-
-    fn recovery_options<'a>(
-        &'a self,
-        nemesis: &Nemesis,
-        ended_ns: u64,
-        calls: &'a Calls,
-    ) -> recovery::Options<'a> {
-        let old_keys = self.old_keys.as_ref();
-        let for_old_data = old_keys.map_or(Duration::ZERO, OldKeys::recovery_time);
-
-        recovery::Options {
-            extra_time: for_old_data + faults::backoff_left(self.testbed.cluster, nemesis),
-            writes_since: faults::writes_owed_since(nemesis, ended_ns),
-            measures_peak: self.testbed.plan.stimulus.load.measures_peak,
-            calls: Some(calls),
-            known_deadline: self.known_deadline.as_ref(),
-        }
     }
 
     /// Returns true if a shell will show a failed recovery. Final reads could free the stuck node.

@@ -26,16 +26,14 @@ const PEAK: Duration = Duration::from_secs(1);
 /// Most further rounds of the workload in a run whose sequences have left too few operations.
 const MOST_EXTRA_ROUNDS: u32 = 5;
 
-/// The allowances of a recovery. The default fits a cluster that has just started.
-#[derive(Default)]
+/// The allowances of a recovery.
 pub(in crate::run) struct Options<'a> {
     /// Time that the cluster gets beyond its usual limit.
     pub(in crate::run) extra_time: Duration,
     /// Only a write that began at this time or later shows a recovery.
     pub(in crate::run) writes_since: Duration,
-    pub(in crate::run) measures_peak: bool,
     /// The user's commands, which get a last round.
-    pub(in crate::run) calls: Option<&'a Calls>,
+    pub(in crate::run) calls: &'a Calls,
     pub(in crate::run) known_deadline: Option<&'a KnownDeadline<'a>>,
 }
 
@@ -185,13 +183,11 @@ async fn wait(
     if plan.stimulus.plays_sequences() && clients.has_load() {
         has_worked |= complete_operations(testbed, clients).await;
     }
-    if options.measures_peak && clients.has_load() {
+    if plan.stimulus.load.measures_peak && clients.has_load() {
         measure_peak(testbed, clients).await;
         has_worked = true;
     }
-    if let Some(calls) = options.calls {
-        has_worked |= calls.last_round().await;
-    }
+    has_worked |= options.calls.last_round().await;
 
     // The final reads and the last commands count on nodes that have caught up.
     if has_worked {
