@@ -24,13 +24,11 @@
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use checker::Event;
 use checker::isolation::Model;
+use workloads::Generator;
 use workloads::allowances::When;
 use workloads::final_reads::{FinalReads, Unreadable};
-use workloads::ledger::Ledger;
 use workloads::native_queue::REDELIVERED_WITHIN;
-use workloads::{Context, Generator, Next};
 
 use crate::run::pacing::Shared;
 use crate::run::progress::Progress;
@@ -55,23 +53,6 @@ const SHORT_WAIT: Duration = Duration::from_secs(10);
 const WAIT_IN_EXPERIMENT: Duration = Duration::from_secs(2);
 /// Time for which even an interrupted run waits for replicas, because most catch up at once.
 const LEAST_WAIT: Duration = Duration::from_secs(3);
-
-/// Generator that enters the writes of another one into a ledger.
-pub(super) struct Recording {
-    pub(super) inner: Box<dyn Generator>,
-    pub(super) ledger: Arc<Mutex<Ledger>>,
-}
-
-impl Generator for Recording {
-    fn next(&mut self, context: &Context) -> Next {
-        self.inner.next(context)
-    }
-
-    fn update(&mut self, event: &Event) {
-        lock(&self.ledger).record(event);
-        self.inner.update(event);
-    }
-}
 
 /// Returns the time that a missing write gets to turn up.
 pub(super) fn wait_for_late_writes(

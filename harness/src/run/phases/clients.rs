@@ -13,7 +13,6 @@ use workloads::ordered::Ordered;
 use workloads::{Context, Generator, Next};
 
 use super::{TAIL, Testbed};
-use crate::run::final_reads::Recording;
 use crate::run::interpreter::{CallEvent, Interpreter, Phase, Totals};
 use crate::run::pacing::Shared;
 use crate::run::readers::Readers;
@@ -60,6 +59,8 @@ pub(in crate::run) struct Clients {
 /// Generator that shows events to another one with their indices in the whole history.
 struct Continued {
     inner: Box<dyn Generator>,
+    /// Takes the writes among those events. Final reads have none.
+    ledger: Option<Arc<Mutex<Ledger>>>,
     earlier_events: u64,
 }
 
@@ -69,16 +70,21 @@ impl Generator for Continued {
     }
 
     fn update(&mut self, event: &Event) {
-        self.inner.update(&Event {
+        let event = Event {
             index: event.index + self.earlier_events,
             ..event.clone()
-        });
+        };
+        if let Some(ledger) = &self.ledger {
+            lock(ledger).record(&event);
+        }
+        self.inner.update(&event);
     }
 }
 
-/// Generator that notes the watches, leases, locks and sessions of another one.
+/// Generator that notes the writes, watches, leases, locks and sessions of another one.
 struct Followed {
     inner: Box<dyn Generator>,
+    ledger: Arc<Mutex<Ledger>>,
     outstanding: Arc<Mutex<Outstanding>>,
 }
 
@@ -92,6 +98,7 @@ impl Generator for Followed {
     }
 
     fn update(&mut self, event: &Event) {
+        lock(&self.ledger).record(event);
         lock(&self.outstanding).record(event);
         self.inner.update(event);
     }
@@ -174,12 +181,10 @@ impl Clients {
     /// Sets the source of the load, once. Its writes enter the ledger.
     pub(in crate::run) fn set_load(&self, generator: Box<dyn Generator>) {
         let load = Stoppable {
-            inner: Box::new(Recording {
-                inner: Box::new(Followed {
-                    inner: generator,
-                    outstanding: self.outstanding.clone(),
-                }),
+            inner: Box::new(Followed {
+                inner: generator,
                 ledger: self.ledger.clone(),
+                outstanding: self.outstanding.clone(),
             }),
             stopped: self.stopped.clone(),
         };
@@ -234,16 +239,13 @@ impl Clients {
 
     /// Executes all operations of a generator without a rate limit. Its writes enter the ledger.
     pub(in crate::run) async fn run_all(&self, generator: Box<dyn Generator>) {
-        let recording = Recording {
-            inner: generator,
-            ledger: self.ledger.clone(),
-        };
-        self.run_to_end(Box::new(recording), false).await;
+        self.run_to_end(generator, false).await;
     }
 
     async fn run_to_end(&self, generator: Box<dyn Generator>, is_final: bool) {
         let generator = Box::new(Continued {
             inner: generator,
+            ledger: (!is_final).then(|| self.ledger.clone()),
             earlier_events: self.earlier_events,
         });
         let _ = self.begin(generator, None, Pace::Unlimited, is_final).await;
