@@ -19,7 +19,6 @@ mod runner;
 pub(super) mod setup;
 mod turns;
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,7 +30,7 @@ use crate::run::progress::Progress;
 use crate::run::stop::Stop;
 use cluster::Cluster;
 use records::plan::Plan;
-use records::result::not_tested::{NotTested, Omission};
+use records::result::not_tested::NotTested;
 use records::result::obligations::{Obligation, Shortfall, Subject};
 use runner::Runner;
 
@@ -66,25 +65,7 @@ enum Finished {
     },
 }
 
-/// What the history does not show about the commands of a run.
-#[derive(Default)]
-struct Account {
-    template: Option<String>,
-    chosen: BTreeSet<String>,
-    not_chosen: BTreeSet<String>,
-    unmet: Vec<Obligation>,
-}
-
-impl Account {
-    fn of_error(reason: impl Into<String>) -> Account {
-        Account {
-            unmet: vec![Subject::Drivers.unmet(Shortfall::Missing, reason)],
-            ..Account::default()
-        }
-    }
-}
-
-/// Record of the user's commands.
+/// Record of what the history does not show about the user's commands.
 #[derive(Clone, Default)]
 pub(super) struct Commands {
     pub(super) template: Option<String>,
@@ -95,6 +76,13 @@ pub(super) struct Commands {
 }
 
 impl Commands {
+    fn of_error(reason: impl Into<String>) -> Commands {
+        Commands {
+            unmet: vec![Subject::Drivers.unmet(Shortfall::Missing, reason)],
+            ..Commands::default()
+        }
+    }
+
     /// Returns a clause for each one that the verdict needs, but that did not run or end.
     pub(super) fn missing(&self) -> Vec<String> {
         let unmet = self.unmet.iter().filter_map(Obligation::unmet);
@@ -107,7 +95,7 @@ pub(super) struct Calls {
     stage: watch::Sender<Stage>,
     /// Closes when the thread ends.
     finished: watch::Receiver<Finished>,
-    thread: Option<JoinHandle<Account>>,
+    thread: Option<JoinHandle<Commands>>,
 }
 
 impl Calls {
@@ -131,7 +119,7 @@ impl Calls {
                 match Runner::new(&plan, &cluster, (&progress, &stop), events, staged) {
                     Some(runner) => runner.run(&finishes),
                     None => {
-                        Account::of_error("the system file no longer has the template of this run")
+                        Commands::of_error("the system file no longer has the template of this run")
                     }
                 }
             })
@@ -182,20 +170,9 @@ impl Calls {
         let Some(thread) = self.thread.take() else {
             return Commands::default();
         };
-        let account = thread
+        thread
             .await
-            .unwrap_or_else(|error| Account::of_error(error.to_string()));
-
-        let not_chosen = |name| NotTested::Command {
-            name,
-            reason: Omission::NotChosen,
-        };
-        Commands {
-            template: account.template,
-            chosen: account.chosen.into_iter().collect(),
-            not_tested: account.not_chosen.into_iter().map(not_chosen).collect(),
-            unmet: account.unmet,
-        }
+            .unwrap_or_else(|error| Commands::of_error(error.to_string()))
     }
 }
 

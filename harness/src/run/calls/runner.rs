@@ -16,7 +16,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::call::{Call, Ending};
 use super::turns::Turns;
-use super::{Account, Finished, LOOK_EVERY, Stage};
+use super::{Commands, Finished, LOOK_EVERY, Stage};
 use crate::run::interpreter::CallEvent;
 use crate::run::progress::Progress;
 use crate::run::stop::Stop;
@@ -28,6 +28,7 @@ use console::counts::counted;
 use records::node::NodeId;
 use records::plan::Plan;
 use records::result::node_names::NodeNames;
+use records::result::not_tested::{NotTested, Omission};
 use records::result::obligations::{Obligation, Shortfall, Subject};
 use records::run::calls::{CallValue, Prefix};
 
@@ -148,7 +149,7 @@ impl<'a> Runner<'a> {
     }
 
     /// Runs all commands, and reports each step that it has finished.
-    pub(super) fn run(mut self, finished: &watch::Sender<Finished>) -> Account {
+    pub(super) fn run(mut self, finished: &watch::Sender<Finished>) -> Commands {
         self.declare();
         for role in self.with(Prefix::First) {
             self.run_alone(role);
@@ -191,7 +192,7 @@ impl<'a> Runner<'a> {
         }
     }
 
-    fn account(self) -> Account {
+    fn account(self) -> Commands {
         let chosen = BTreeSet::from_iter(self.roles.iter().map(|role| role.command.name.clone()));
         let all = self
             .suite
@@ -199,10 +200,14 @@ impl<'a> Runner<'a> {
             .iter()
             .flat_map(|template| &template.commands);
         let all = BTreeSet::from_iter(all.map(|command| command.name.clone()));
-        Account {
+        let not_chosen = all.difference(&chosen).map(|name| NotTested::Command {
+            name: name.clone(),
+            reason: Omission::NotChosen,
+        });
+        Commands {
             template: Some(self.template),
-            not_chosen: &all - &chosen,
-            chosen,
+            not_tested: not_chosen.collect(),
+            chosen: chosen.into_iter().collect(),
             unmet: self.unmet,
         }
     }
