@@ -253,7 +253,7 @@ fn execute(
     let limit = humantime::format_duration(limit);
     let late = format!("did not end within {limit} (--command-timeout) and was killed");
     let ended = exit.as_ref().map_or(late, Exit::status_only);
-    let last_lines = output.finish((valid != Valid::Yes).then_some(&ended));
+    let (last_lines, _) = output.finish((valid != Valid::Yes).then_some(&ended));
 
     match exit {
         Some(_) if valid == Valid::No => output.searched.failed(),

@@ -16,7 +16,7 @@ use cluster::deployment::suite::TestCommand;
 use cluster::sdk::{Sdk, Writer};
 use console::exit::{self, Error};
 use records::run::assertions::{Assertion, Assertions, Origin};
-use records::run::calls::{self, CallValue, Prefix};
+use records::run::calls::{self, Prefix};
 use records::run::load::StoredRun;
 use stdx::clock::nanos;
 
@@ -178,15 +178,10 @@ impl Host<'_> {
         };
 
         let (kind, problem) = ending.outcome();
-        let value = CallValue {
-            call: number,
-            output: call.output.finish(problem.as_deref()),
-            exit_code: ending.failing_code(),
-            place: call.output.place.clone(),
-        };
-        if kind == Kind::Fail {
-            call.output.searched.failed();
-        }
+        let exit_code = ending.failing_code();
+        let value = call
+            .output
+            .complete(number, kind, problem.as_deref(), exit_code);
         drop(call);
         called.broken.extend(assertions.broken(nanos(self.now()))?);
 

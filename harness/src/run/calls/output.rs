@@ -4,12 +4,13 @@ use std::fs::File;
 use std::io::{self, Write as _};
 use std::path::Path;
 
+use checker::Kind;
 use sandbox::process::last_lines;
 
 use cluster::network::addresses::RunAddresses;
 use cluster::tools::{self, Tool};
 use console::excerpt::excerpt;
-use records::run::calls;
+use records::run::calls::{self, CallValue};
 
 /// Bytes of the log that one call gets. Its last lines follow them.
 const PER_CALL: usize = 1 << 20;
@@ -29,8 +30,6 @@ pub(in crate::run) struct Output {
     /// Beginning of a line whose end has not come yet.
     line: Vec<u8>,
     end: Vec<u8>,
-    /// Functions in which the call has crashed. [`Output::finish`] finds them.
-    pub(in crate::run) place: Vec<String>,
 }
 
 impl Output {
@@ -56,7 +55,6 @@ impl Output {
             room,
             line: Vec::new(),
             end: Vec::new(),
-            place: Vec::new(),
         })
     }
 
@@ -112,10 +110,10 @@ impl Output {
     }
 
     /// Ends the call's part of the log. `problem` says how it ended, unless it succeeded. Returns its last lines.
-    pub(in crate::run) fn finish(&mut self, problem: Option<&str>) -> String {
+    /// The second result has the functions in which the call has crashed.
+    pub(super) fn finish(&mut self, problem: Option<&str>) -> (String, Vec<String>) {
         self.read();
         let (last, place) = last_words(&self.end, problem.is_some());
-        self.place = place;
 
         let rest = std::mem::take(&mut self.line);
         match self.room {
@@ -127,7 +125,27 @@ impl Output {
         if let Some(problem) = problem {
             self.write(&format!("[{problem}]"));
         }
-        last
+        (last, place)
+    }
+
+    /// Finishes the output of the call with this number, and returns the value of its completion in the history.
+    pub(in crate::run) fn complete(
+        &mut self,
+        call: u64,
+        kind: Kind,
+        problem: Option<&str>,
+        exit_code: Option<i32>,
+    ) -> CallValue {
+        let (output, place) = self.finish(problem);
+        if kind == Kind::Fail {
+            self.searched.failed();
+        }
+        CallValue {
+            call,
+            output,
+            exit_code,
+            place,
+        }
     }
 }
 

@@ -412,16 +412,18 @@ impl<'a> Runner<'a> {
             Ok(Some(call)) => {
                 call.guest.set_expendable(self.is_expendable(role));
                 let slot = (0..=self.running.len()).find(|slot| !self.running.contains_key(slot));
-                let (slot, running) = (
-                    slot.unwrap_or_default(),
-                    Running {
-                        call,
-                        role,
-                        number,
-                        was_impaired: false,
-                    },
-                );
-                self.record(slot, &running, (Kind::Invoke, None), String::new(), None);
+                let slot = slot.unwrap_or_default();
+                let running = Running {
+                    call,
+                    role,
+                    number,
+                    was_impaired: false,
+                };
+                let value = CallValue {
+                    call: number,
+                    ..CallValue::default()
+                };
+                self.record(slot, &running, Kind::Invoke, None, value);
                 self.running.insert(slot, running);
                 return true;
             }
@@ -488,17 +490,11 @@ impl<'a> Runner<'a> {
             return;
         };
         let (kind, problem) = ending.outcome();
-        let output = running.call.output.finish(problem.as_deref());
-        if kind == Kind::Fail {
-            running.call.output.searched.failed();
-        }
-        self.record(
-            slot,
-            &running,
-            (kind, problem.as_deref()),
-            output.clone(),
-            ending.failing_code(),
-        );
+        let error = problem.as_deref();
+        let log = &mut running.call.output;
+        let value = log.complete(running.number, kind, error, ending.failing_code());
+        let output = value.output.clone();
+        self.record(slot, &running, kind, error, value);
 
         let role = &mut self.roles[running.role];
         role.due = Instant::now() + ANYTIME_PAUSE.mul_f64(self.rng.random());
@@ -562,9 +558,9 @@ impl<'a> Runner<'a> {
         &self,
         slot: usize,
         running: &Running,
-        (kind, error): (Kind, Option<&str>),
-        output: String,
-        exit_code: Option<i32>,
+        kind: Kind,
+        error: Option<&str>,
+        value: CallValue,
     ) {
         // The interpreter outlives every call of a run that can be checked.
         let _ = self.events.send(CallEvent {
@@ -572,12 +568,7 @@ impl<'a> Runner<'a> {
             kind,
             name: self.roles[running.role].command.name.as_str().into(),
             node: running.call.node,
-            value: CallValue {
-                call: running.number,
-                output,
-                exit_code,
-                place: running.call.output.place.clone(),
-            },
+            value,
             error: error.map(Into::into),
         });
     }

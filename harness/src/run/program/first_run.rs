@@ -29,7 +29,7 @@ use console::exit::{self, Error};
 use console::program::quoted_path;
 use console::terminal::without_controls;
 use records::Lines;
-use records::run::calls::{self, CallValue, DATA};
+use records::run::calls::{self, DATA};
 use records::run::run_end::RunEnd;
 use stdx::sync::lock;
 
@@ -424,17 +424,12 @@ impl Test<'_> {
     }
 
     fn complete(&self, mut call: Call<'_>, kind: Kind, problem: Option<String>, end: End) {
-        let output = call.output.finish(problem.as_deref());
-        if kind == Kind::Fail {
-            call.output.searched.failed();
-        }
+        let number = call.invocation.index / 2 + 1;
+        let exit_code = end.code().filter(|code| *code != 0);
+        let value = call
+            .output
+            .complete(number, kind, problem.as_deref(), exit_code);
 
-        let value = CallValue {
-            call: call.invocation.index / 2 + 1,
-            output,
-            exit_code: end.code().filter(|code| *code != 0),
-            place: call.output.place.clone(),
-        };
         call.history.append(&Event {
             index: call.invocation.index + 1,
             time: self.testbed.cluster.began().elapsed(),
