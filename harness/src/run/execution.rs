@@ -127,7 +127,7 @@ impl Execution<'_> {
         let write = |ending: &mut RunEnd| self.write_ending(ending, &cluster, &results_disk);
         if let Some(sdk) = cluster.sdk() {
             // The user's last checks read the records of the run.
-            if let Some(checks) = Checks::of(&cluster, self.plan, self.progress)
+            if let Some(checks) = Checks::of(testbed)
                 && ending.has_all_calls()
             {
                 write(&mut ending)?;

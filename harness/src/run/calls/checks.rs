@@ -7,7 +7,6 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::Path;
 use std::process::Command;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use checker::Valid;
@@ -15,12 +14,12 @@ use sandbox::process::{Exit, ProcessTree, Surroundings};
 
 use super::LOOK_EVERY;
 use super::output::Output;
+use crate::run::phases::Testbed;
 use crate::run::progress::Progress;
 use cluster::Cluster;
 use cluster::deployment::actions::On;
 use cluster::deployment::suite::Suite;
-use cluster::network::addresses::RunAddresses;
-use cluster::sdk::{Sdk, Writer};
+use cluster::sdk::Writer;
 use cluster::tools::Tool;
 use records::node::NodeId;
 use records::plan::Plan;
@@ -35,19 +34,14 @@ const RETRY_EVERY: Duration = Duration::from_millis(500);
 pub(crate) struct Checks<'a> {
     cluster: &'a Cluster,
     suite: &'a dyn Suite,
-    /// A restored cluster has none.
-    sdk: Option<&'a Sdk>,
     plan: &'a Plan,
     progress: &'a Progress,
 }
 
 impl<'a> Checks<'a> {
     /// Returns `None` if the run has none.
-    pub(crate) fn of(
-        cluster: &'a Cluster,
-        plan: &'a Plan,
-        progress: &'a Progress,
-    ) -> Option<Checks<'a>> {
+    pub(in crate::run) fn of(testbed: Testbed<'a>) -> Option<Checks<'a>> {
+        let Testbed { plan, cluster, .. } = testbed;
         let suite = cluster
             .protocols()
             .suite
@@ -55,9 +49,8 @@ impl<'a> Checks<'a> {
         Some(Checks {
             cluster,
             suite,
-            sdk: cluster.sdk().map(Arc::as_ref),
             plan,
-            progress,
+            progress: testbed.progress,
         })
     }
 
@@ -185,19 +178,70 @@ impl<'a> Checks<'a> {
         let (command, limit) = self.suite.check(name, node)?;
         let limit = self.plan.limits().command.unwrap_or(limit);
 
+        let result = self.execute(name, node, command, limit);
+        Some(result.unwrap_or_else(|error| undecided("did not start", error.to_string())))
+    }
+
+    fn execute(
+        &self,
+        name: &str,
+        node: NodeId,
+        mut command: Command,
+        limit: Duration,
+    ) -> io::Result<CheckResult> {
+        let addresses = self.cluster.addresses();
         let tool = Tool {
             name: format!("the check {name}"),
             node: self.suite.nodes_of_check(name).map(|_| node),
         };
-        let result = execute(
-            name,
-            tool,
-            command,
-            limit,
-            self.sdk,
-            self.cluster.addresses(),
-        );
-        Some(result.unwrap_or_else(|error| undecided("did not start", error.to_string())))
+        let label = format!("check {name}");
+        let mut output = Output::create(addresses, tool, &label)?;
+        let is_in_container = sandbox::container::is_runtime(&command);
+
+        // A check may share its code with the commands, and so report through an SDK. A restored cluster has none.
+        if let Some(sdk) = self.cluster.sdk() {
+            let writer = Writer {
+                node: None,
+                has_image: false,
+                call: Some((&label, sdk.seed_of(&label))),
+            };
+            sdk.equip(&mut command, &writer)?;
+        }
+
+        let began = Instant::now();
+        let surroundings = Surroundings {
+            gate: addresses.gate_for_tool(&command),
+            ..Surroundings::default()
+        };
+        let tree = ProcessTree::spawn(surroundings, command, output.path())?;
+        while tree.exit_of_first().is_none() && began.elapsed() < limit {
+            std::thread::sleep(LOOK_EVERY);
+            output.read();
+        }
+        let exit = tree.exit_of_first();
+        drop(tree);
+        let valid = match exit.as_ref().and_then(|exit| exit.code()) {
+            Some(0) => Valid::Yes,
+            Some(1) => Valid::No,
+            _ => Valid::Unknown,
+        };
+        let limit = humantime::format_duration(limit);
+        let late = format!("did not end within {limit} (--command-timeout) and was killed");
+        let ended = exit.as_ref().map_or(late, Exit::status_only);
+        let (last_lines, _) = output.finish((valid != Valid::Yes).then_some(&ended));
+
+        match exit {
+            Some(_) if valid == Valid::No => output.searched.failed(),
+            Some(exit) => output.searched.exited(exit.status, is_in_container),
+            None => {}
+        }
+        Ok(CheckResult {
+            valid,
+            ended,
+            output: last_lines,
+            needs_nodes: false,
+            node: None,
+        })
     }
 }
 
@@ -209,62 +253,4 @@ fn undecided(ended: &str, output: String) -> CheckResult {
         needs_nodes: false,
         node: None,
     }
-}
-
-fn execute(
-    name: &str,
-    tool: Tool,
-    mut command: Command,
-    limit: Duration,
-    sdk: Option<&Sdk>,
-    addresses: &RunAddresses,
-) -> io::Result<CheckResult> {
-    let label = format!("check {name}");
-    let mut output = Output::create(addresses, tool, &label)?;
-    let is_in_container = sandbox::container::is_runtime(&command);
-
-    // A check may share its code with the commands, and so report through an SDK.
-    if let Some(sdk) = sdk {
-        let writer = Writer {
-            node: None,
-            has_image: false,
-            call: Some((&label, sdk.seed_of(&label))),
-        };
-        sdk.equip(&mut command, &writer)?;
-    }
-
-    let began = Instant::now();
-    let surroundings = Surroundings {
-        gate: addresses.gate_for_tool(&command),
-        ..Surroundings::default()
-    };
-    let tree = ProcessTree::spawn(surroundings, command, output.path())?;
-    while tree.exit_of_first().is_none() && began.elapsed() < limit {
-        std::thread::sleep(LOOK_EVERY);
-        output.read();
-    }
-    let exit = tree.exit_of_first();
-    drop(tree);
-    let valid = match exit.as_ref().and_then(|exit| exit.code()) {
-        Some(0) => Valid::Yes,
-        Some(1) => Valid::No,
-        _ => Valid::Unknown,
-    };
-    let limit = humantime::format_duration(limit);
-    let late = format!("did not end within {limit} (--command-timeout) and was killed");
-    let ended = exit.as_ref().map_or(late, Exit::status_only);
-    let (last_lines, _) = output.finish((valid != Valid::Yes).then_some(&ended));
-
-    match exit {
-        Some(_) if valid == Valid::No => output.searched.failed(),
-        Some(exit) => output.searched.exited(exit.status, is_in_container),
-        None => {}
-    }
-    Ok(CheckResult {
-        valid,
-        ended,
-        output: last_lines,
-        needs_nodes: false,
-        node: None,
-    })
 }

@@ -137,7 +137,7 @@ impl Phases<'_> {
         if recorded.has_recovered() && !recorded.main.is_decided && !stop.by_user() {
             backups::take_after_heal(cluster).await;
         }
-        if let Some(checks) = Checks::of(cluster, plan, progress) {
+        if let Some(checks) = Checks::of(testbed) {
             let serves = recorded.has_recovered() && !recorded.main.is_decided;
             recorded.checks = tokio::task::block_in_place(|| checks.run_while_nodes_serve(serves));
         }

@@ -206,13 +206,7 @@ impl Steps<'_> {
 
     /// Returns the user's checks, and their results in the first run. `None` if the copy gets none.
     fn checks(&self) -> Option<(Checks<'_>, &RunEnd)> {
-        let Testbed {
-            plan,
-            cluster,
-            progress,
-            ..
-        } = self.testbed;
-        let checks = Checks::of(cluster, plan, progress).filter(|_| self.order.runs_checks);
+        let checks = Checks::of(self.testbed).filter(|_| self.order.runs_checks);
         checks.zip(self.order.first.ending.as_ref())
     }
 
