@@ -8,7 +8,7 @@ use std::{fs, io};
 use sandbox::isolation::{self, Cover};
 use serde::{Deserialize, Serialize};
 
-use super::{SAMPLE, repeat};
+use super::{SAMPLE, late_nodes, repeat};
 use crate::run::build_watch::{changed_file, digest_of_program};
 use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
@@ -298,12 +298,7 @@ impl Copies<'_> {
             judges: Some(&Judges::of(directory, &run)),
             sample: SAMPLE.max(stored.map_or(0, |run| run.events.len())),
             seed: 0,
-            late_nodes: &Vec::from_iter(
-                state
-                    .late_nodes
-                    .iter()
-                    .filter_map(|name| NodeId::parse(name)),
-            ),
+            late_nodes: &late_nodes(&state),
             load: Some(Load::of(stored.map_or(0, |run| run.writes))),
             patience: Patience::Full,
             repeats_first_start: state.has_nothing_at_stake(),

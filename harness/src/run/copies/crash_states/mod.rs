@@ -23,6 +23,7 @@ use super::Copies;
 use crate::run::build_watch::digest_of_program;
 use console::exit::Error;
 use examination::Examination;
+use records::node::NodeId;
 use records::result::not_tested::NotTested;
 use records::run::calls::Prefix;
 use records::run::crash_states::{self, CrashState, CrashStatesFile};
@@ -32,6 +33,12 @@ use verdict::checks::copies::FirstRun;
 
 /// Number of the newest keys that a copy reads. It reads as many others.
 const SAMPLE: usize = 40;
+
+/// Returns the nodes of a state that start after the others.
+fn late_nodes(state: &CrashState) -> Vec<NodeId> {
+    let names = state.late_nodes.iter();
+    names.filter_map(|name| NodeId::parse(name)).collect()
+}
 
 impl Copies<'_> {
     /// Tests the crash states of the run's recording, or notes in `ending` why it does not.

@@ -28,11 +28,7 @@ pub(super) fn of(StartedState { state, result }: &StartedState, judgement: &Judg
             .words()
             .or(judgement.doubt.clone())
             .unwrap_or_default(),
-        late_nodes: state
-            .late_nodes
-            .iter()
-            .filter_map(|name| NodeId::parse(name))
-            .collect(),
+        late_nodes: super::late_nodes(state),
     }
 }
 

@@ -10,8 +10,8 @@ use recording::{Crashed, Limits, Timeline, Workspace};
 
 use tracing::debug;
 
-use super::SAMPLE;
 use super::description::{EarlierCopy, Source};
+use super::{SAMPLE, late_nodes};
 use crate::run::calls::in_copy::Judges;
 use crate::run::copies::{Copies, Load, Order, Patience};
 use crate::run::final_reads::may_be_stale;
@@ -207,12 +207,7 @@ impl<'a> Bench<'a> {
                 SAMPLE
             },
             seed: attempt.seed,
-            late_nodes: &Vec::from_iter(
-                state
-                    .late_nodes
-                    .iter()
-                    .filter_map(|name| NodeId::parse(name)),
-            ),
+            late_nodes: &late_nodes(&state),
             load: attempt.load,
             patience: attempt.patience,
             repeats_first_start: state.has_nothing_at_stake(),
