@@ -32,71 +32,53 @@ pub struct Completion {
 /// Classifies the reply to an operation. A read without a reply is fail: it changed nothing and
 /// returned nothing. A write without a reply is info: it may still happen.
 pub fn ending(op: &Op, result: Result<Reply, Error>) -> Completion {
-    let bare = |kind, error| Completion {
-        kind,
-        value: op.value(),
-        error,
+    let ok = |value: Value, entry: Option<SmolStr>| Completion {
+        kind: Kind::Ok,
+        value,
+        error: None,
         current: None,
-        entry: None,
+        entry,
         revision: None,
     };
+    let not_ok = |kind: Kind, error: SmolStr| Completion {
+        kind,
+        error: Some(error),
+        ..ok(op.value(), None)
+    };
+
     match result {
-        Ok(Reply::Value(value)) => Completion {
-            value: json!(value),
-            ..bare(Kind::Ok, None)
-        },
-        Ok(Reply::Done { entry }) => Completion {
-            entry,
-            ..bare(Kind::Ok, None)
-        },
+        Ok(Reply::Value(value)) => ok(json!(value), None),
+        Ok(Reply::Done { entry }) => ok(op.value(), entry),
         Ok(ConditionalReply {
             succeeded,
             revision,
             got,
             entry,
         }) => match op {
-            ConditionalTxn(asked) => Completion {
-                value: asked.answer(succeeded, revision, &got),
-                entry,
-                ..bare(Kind::Ok, None)
-            },
-            _ => bare(Kind::Info, Some("the answer of a transaction".into())),
+            ConditionalTxn(asked) => ok(asked.answer(succeeded, revision, &got), entry),
+            _ => not_ok(Kind::Info, "the answer of a transaction".into()),
         },
         Ok(ReadWriteReply(found)) => match op {
-            ReadWriteTxn(steps) => Completion {
-                value: Step::record(steps, &found),
-                ..bare(Kind::Ok, None)
-            },
-            _ => bare(Kind::Info, Some("the answer of a transaction".into())),
+            ReadWriteTxn(steps) => ok(Step::record(steps, &found), None),
+            _ => not_ok(Kind::Info, "the answer of a transaction".into()),
         },
         Ok(Reply::Rows(rows)) => match op {
-            Op::Scan(range) => Completion {
-                value: json!([range.start, range.end, rows]),
-                ..bare(Kind::Ok, None)
-            },
-            _ => bare(Kind::Info, Some("the answer of a scan".into())),
+            Op::Scan(range) => ok(json!([range.start, range.end, rows]), None),
+            _ => not_ok(Kind::Info, "the answer of a scan".into()),
         },
-        Ok(Reply::Changes(changes)) => Completion {
-            value: Change::record(&changes),
-            ..bare(Kind::Ok, None)
-        },
+        Ok(Reply::Changes(changes)) => ok(Change::record(&changes), None),
         Ok(Reply::Leased {
             lease,
             ttl_ms,
             entry,
-        }) => Completion {
-            value: json!([lease, ttl_ms]),
-            entry,
-            ..bare(Kind::Ok, None)
-        },
-        Ok(Reply::NoLease) => bare(Kind::Fail, Some(NO_LEASE.into())),
+        }) => ok(json!([lease, ttl_ms]), entry),
+        Ok(Reply::NoLease) => not_ok(Kind::Fail, NO_LEASE.into()),
         Ok(Reply::Mismatch { current }) => Completion {
             current: current.map(|found| json!(found)),
-            ..bare(Kind::Fail, Some(MISMATCH.into()))
+            ..not_ok(Kind::Fail, MISMATCH.into())
         },
-        Err(Error::Definite(error)) => bare(Kind::Fail, Some(error.into())),
-        Err(Error::Indefinite(error)) if op.may_change() => bare(Kind::Info, Some(error.into())),
-        Err(Error::Indefinite(error)) => bare(Kind::Fail, Some(error.into())),
+        Err(Error::Indefinite(error)) if op.may_change() => not_ok(Kind::Info, error.into()),
+        Err(Error::Definite(error) | Error::Indefinite(error)) => not_ok(Kind::Fail, error.into()),
     }
 }
 
