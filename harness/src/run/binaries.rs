@@ -40,16 +40,6 @@ enum Build {
     Fastest,
 }
 
-impl Build {
-    fn with(bugs: bool) -> Build {
-        if bugs {
-            Build::PlantedBugs
-        } else {
-            Build::Usual
-        }
-    }
-}
-
 /// Workspace and cargo profile that the harness itself was built in. Other
 /// packages are built there too.
 struct Workshop {
@@ -165,7 +155,8 @@ fn is_built_here(program: &Path) -> bool {
 pub fn program(package: &str, bugs: bool) -> Result<PathBuf, Error> {
     match build::programs() {
         Some(folder) => installed(&folder, package, bugs),
-        None => Workshop::find()?.build(package, Build::with(bugs)),
+        None if bugs => Workshop::find()?.build(package, Build::PlantedBugs),
+        None => Workshop::find()?.build(package, Build::Usual),
     }
 }
 
@@ -192,21 +183,21 @@ pub fn prepare(
 ) -> Result<Binaries, Error> {
     let began = Instant::now();
     let installed = build::programs();
-    let system = match (named, package, &installed) {
-        (Some(named), ..) => named.to_path_buf(),
-        (None, Some(package), Some(folder)) => self::installed(folder, package, bugs)?,
-        (None, Some(package), None) => {
+    let system = match (named, package) {
+        (Some(named), _) => named.to_path_buf(),
+        (None, Some(package)) => {
             let about = match bugs {
                 true => {
                     "with planted bugs, apart from the healthy one (a minute or two the first time)"
                 }
                 false => "(some seconds the first time)",
             };
-            say(&format!("building {package} {about}"));
-            let build = Build::with(bugs);
-            Workshop::find()?.build(package, build)?
+            if installed.is_none() {
+                say(&format!("building {package} {about}"));
+            }
+            program(package, bugs)?
         }
-        (None, None, _) => {
+        (None, None) => {
             let text = "this system is not built here: name its binary with --binary";
             return Err(Error::new(exit::MISSING, text));
         }
@@ -305,10 +296,7 @@ pub fn check_executable(flag: &str, path: &Path) -> Result<(), Error> {
     }
     // Java runs a jar, and archives do not mark it as executable.
     let is_jar = path.extension().is_some_and(|ending| ending == "jar");
-    if facts.permissions().mode() & 0o111 == 0
-        && !is_jar
-        && path.extension().is_none_or(|end| end != "jar")
-    {
+    if facts.permissions().mode() & 0o111 == 0 && !is_jar {
         return Err(wrong("is not executable"));
     }
     Ok(())
