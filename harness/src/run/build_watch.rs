@@ -166,11 +166,7 @@ fn scripts_of_system(target: &Target) -> BTreeSet<PathBuf> {
     let mut scripts = file.map(code_named_in).unwrap_or_default();
     scripts.extend(databases::file::files_of_crash_command(&target.system));
 
-    scripts.retain(|script| {
-        IMPORTING
-            .iter()
-            .any(|ending| script.extension() == Some(ending.as_ref()))
-    });
+    scripts.retain(|script| imports_others(script));
     scripts
 }
 
@@ -218,10 +214,7 @@ fn files_of_tests(
 /// Returns false for logs and data, which a test may write beside its scripts.
 pub fn is_code(path: &Path) -> bool {
     let ending = path.extension().unwrap_or_default();
-    let is_source = IMPORTING
-        .iter()
-        .chain(&OTHER_SOURCES)
-        .any(|known| ending == *known);
+    let is_source = imports_others(path) || OTHER_SOURCES.iter().any(|known| ending == *known);
 
     fs::metadata(path).is_ok_and(|file| file.is_file() && (is_source || file.mode() & 0o111 != 0))
 }
@@ -257,10 +250,15 @@ fn code_named_in(file: &Path) -> BTreeSet<PathBuf> {
         .collect()
 }
 
+fn imports_others(script: &Path) -> bool {
+    let ending = script.extension().unwrap_or_default();
+    IMPORTING.iter().any(|importing| ending == *importing)
+}
+
 /// Returns the scripts of the same language beside a script.
 fn importable_by(script: &Path) -> Vec<PathBuf> {
     let ending = script.extension().unwrap_or_default();
-    if !IMPORTING.iter().any(|importing| ending == *importing) {
+    if !imports_others(script) {
         return Vec::new();
     }
 
@@ -358,7 +356,7 @@ impl Looker {
 
         let ending = path.extension().unwrap_or_default();
         let mut files = BTreeSet::from([path.to_path_buf()]);
-        if IMPORTING.iter().any(|importing| ending == *importing) {
+        if imports_others(path) {
             let beside = files_below(path.parent()?, &self.results).into_iter();
             files.extend(beside.filter(|file| file.extension() == Some(ending)));
         }
