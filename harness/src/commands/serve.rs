@@ -25,11 +25,7 @@ pub fn serve(folder: &Path, address: SocketAddr) -> Result<(), Error> {
         )
     })?;
     let listener = http_server::bind(address)?;
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(1)
-        .enable_all()
-        .build()
-        .map_err(|error| Error::new(exit::INTERNAL, format!("cannot start: {error}")))?;
+    let runtime = crate::run::start_runtime("serve", 1)?;
     runtime.block_on(async {
         let (listener, address) = http_server::listen(listener)?;
         print_line!("runs in {}: http://{address}/", folder.display());

@@ -177,7 +177,7 @@ pub fn check_installed(options: &RunOptions) -> Result<Arc<dyn databases::Databa
     Ok(database)
 }
 
-fn start_runtime(name: &str, threads: usize) -> Result<Runtime, Error> {
+pub(crate) fn start_runtime(name: &str, threads: usize) -> Result<Runtime, Error> {
     tokio::runtime::Builder::new_multi_thread()
         .thread_name(name)
         .worker_threads(threads)
