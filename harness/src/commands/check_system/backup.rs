@@ -1,6 +1,6 @@
 //! The step of `check-system` that takes and restores backups.
 
-use super::{QUICK, SLOW, Trials, report};
+use super::{QUICK, SLOW, Trials};
 use cluster::deployment::backups::BACKUP;
 use console::exit::{Error, RunVerdict};
 use console::stdout::print_line;
@@ -29,13 +29,7 @@ impl Trials<'_> {
         if done.verdict == RunVerdict::Unknown {
             done = self.run(workload, BACKUP, SLOW, &[])?;
         }
-        self.verdicts.push(done.verdict);
-        report(
-            "a backup is restored into a fresh cluster",
-            &done,
-            &[],
-            &mut self.known,
-        );
+        self.report("a backup is restored into a fresh cluster", &done, &[]);
 
         if done.verdict == RunVerdict::Valid {
             let file: VerdictFile = records::read_json(&done.folder.join(records::VERDICT))?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{Done, Pace, Trials, report};
+use super::{Done, Pace, Trials};
 use console::exit::{Error, RunVerdict};
 use console::stdout::print_line;
 use databases::Capabilities;
@@ -113,8 +113,7 @@ impl Trials<'_> {
             let done = self.run(self.workload, &nemesis, ONCE, &flags)?;
 
             if done.verdict.blames_database() || done.verdict != RunVerdict::Valid && is_promised {
-                self.verdicts.push(done.verdict);
-                report(&step, &done, &[], &mut self.known);
+                self.report(&step, &done, &[]);
                 return Ok(false);
             }
 

@@ -225,7 +225,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
     };
 
     let shows = "the cluster starts, and its history is valid";
-    let first = steps.step_with_failures(steps.workload, "none", &[], shows)?;
+    let first = steps.step(steps.workload, "none", &[], shows)?;
     let calm = first.stored;
     if let Some(missing) = MissingPromise::without_faults(&first.accounts, &calm.plan.promised()) {
         print_line!("      {}", missing.advice());
@@ -258,7 +258,7 @@ pub fn check(args: &CheckSystemArgs) -> Result<RunVerdict, Error> {
             print_line!("--  {name} has no target here, so it is not tried");
             continue;
         }
-        let done = steps.step_with_failures(steps.workload, nemesis, &[], shows)?;
+        let done = steps.step(steps.workload, nemesis, &[], shows)?;
         if done.lacks_power_losses() {
             print_line!("--  not tested: {}", NotTested::PowerLosses);
         }
@@ -318,25 +318,12 @@ fn print_guesses(guesses: &[Guess], file: &Path) {
 }
 
 impl Trials<'_> {
-    fn with_fault(&mut self, nemesis: &str, shows: &str) -> Result<StoredRun, Error> {
+    fn with_fault(&mut self, nemesis: &str, shows: &str) -> Result<Done, Error> {
         self.step(self.workload, nemesis, &[], shows)
     }
 
     /// Does a short run, or a longer one if that decides nothing, and prints the result.
     fn step(
-        &mut self,
-        workload: &str,
-        nemesis: &str,
-        flags: &[String],
-        shows: &str,
-    ) -> Result<StoredRun, Error> {
-        Ok(self
-            .step_with_failures(workload, nemesis, flags, shows)?
-            .stored)
-    }
-
-    /// Does the same, and also returns what went wrong.
-    fn step_with_failures(
         &mut self,
         workload: &str,
         nemesis: &str,
@@ -362,9 +349,50 @@ impl Trials<'_> {
             _ => mistakes::Found::default(),
         };
         self.refused += found.refused;
-        self.verdicts.push(done.verdict);
-        report(shows, &done, &found.mistakes, &mut self.known);
+        self.report(shows, &done, &found.mistakes);
         Ok(done)
+    }
+
+    /// Notes the verdict of a step, and prints its result. The kinds of problems that earlier steps have shown are not
+    /// explained again.
+    fn report(&mut self, step: &str, done: &Done, mistakes: &[String]) {
+        self.verdicts.push(done.verdict);
+
+        let mark = if done.verdict == RunVerdict::Valid {
+            "ok"
+        } else {
+            "XX"
+        };
+        print_line!("{mark}  {step}");
+        // A mistake of the client explains the verdict, so it comes first.
+        for problem in mistakes.iter().chain(&done.problems) {
+            let kind = problem.split(':').next().unwrap_or(problem);
+            // These two quote the output of an action, which is another one each time.
+            let is_quote = [catalogue::EVIDENCE, catalogue::FAULTS.name].contains(&kind);
+            match self
+                .known
+                .insert(if is_quote { problem } else { kind }.into())
+            {
+                true => print_line!("      {problem}"),
+                false => print_line!("      {kind}: as above"),
+            }
+        }
+        // The fault of a step need not be the cause of its failure.
+        if let Some(first) = done
+            .accounts
+            .first()
+            .filter(|first| first.account.detection.wrong.is_some())
+        {
+            print_line!("      {}", report::headline(&first.account.detection));
+        }
+        if done.verdict != RunVerdict::Valid {
+            print_line!("      see {}", done.folder.join("report.html").display());
+        }
+        if let Some(lines) = &done.fatal_lines
+            && self.known.insert(catalogue::FATAL_LINES.name.into())
+        {
+            print_line!("--  {lines}");
+        }
     }
 
     /// Runs a workload for each verb that the steps have not used yet.
@@ -445,10 +473,10 @@ impl Trials<'_> {
                 continue;
             }
 
-            let stored = self.with_fault(name, &format!("the action {name} works"))?;
+            let done = self.with_fault(name, &format!("the action {name} works"))?;
             let is_repair = can.actions[name].when.is_some();
             let own = |one: &&Injection| one.fault == name && one.is_by_operator() == is_repair;
-            let tries: Vec<&Injection> = stored.injections.iter().filter(own).collect();
+            let tries: Vec<&Injection> = done.stored.injections.iter().filter(own).collect();
             match tries.iter().find_map(|one| one.effect.as_deref()) {
                 Some(effect) => print_line!("      {effect}"),
                 None if tries.is_empty() => {
@@ -474,43 +502,6 @@ impl Trials<'_> {
             }
         }
         Ok(())
-    }
-}
-
-/// Prints the result of a step. `known` has the kinds of problems that earlier steps have shown. They are not
-/// explained again.
-fn report(step: &str, done: &Done, mistakes: &[String], known: &mut BTreeSet<String>) {
-    let mark = if done.verdict == RunVerdict::Valid {
-        "ok"
-    } else {
-        "XX"
-    };
-    print_line!("{mark}  {step}");
-    // A mistake of the client explains the verdict, so it comes first.
-    for problem in mistakes.iter().chain(&done.problems) {
-        let kind = problem.split(':').next().unwrap_or(problem);
-        // These two quote the output of an action, which is another one each time.
-        let is_quote = [catalogue::EVIDENCE, catalogue::FAULTS.name].contains(&kind);
-        match known.insert(if is_quote { problem } else { kind }.into()) {
-            true => print_line!("      {problem}"),
-            false => print_line!("      {kind}: as above"),
-        }
-    }
-    // The fault of a step need not be the cause of its failure.
-    if let Some(first) = done
-        .accounts
-        .first()
-        .filter(|first| first.account.detection.wrong.is_some())
-    {
-        print_line!("      {}", report::headline(&first.account.detection));
-    }
-    if done.verdict != RunVerdict::Valid {
-        print_line!("      see {}", done.folder.join("report.html").display());
-    }
-    if let Some(lines) = &done.fatal_lines
-        && known.insert(catalogue::FATAL_LINES.name.into())
-    {
-        print_line!("--  {lines}");
     }
 }
 

@@ -1,6 +1,6 @@
 //! The step of `check-system` that loads old data, with the command of `[preload]` if the file has one.
 
-use super::{QUICK, Trials, report};
+use super::{QUICK, Trials};
 use console::exit::Error;
 use console::stdout::print_line;
 use records::plan::Plan;
@@ -14,13 +14,7 @@ impl Trials<'_> {
         }
 
         let done = self.run(self.workload, "none", QUICK, &["--preload=300".into()])?;
-        self.verdicts.push(done.verdict);
-        report(
-            "old data is loaded, changed and read again",
-            &done,
-            &[],
-            &mut self.known,
-        );
+        self.report("old data is loaded, changed and read again", &done, &[]);
         Ok(())
     }
 }

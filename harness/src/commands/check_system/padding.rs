@@ -1,6 +1,6 @@
 //! The step that tries the largest values.
 
-use super::{Pace, QUICK, SLOW, Trials, report};
+use super::{Pace, QUICK, SLOW, Trials};
 use console::exit::{Error, RunVerdict};
 use console::stdout::print_line;
 use databases::Capabilities;
@@ -44,13 +44,12 @@ impl Trials<'_> {
         }
 
         let shows = format!("values of {size} bytes come back whole");
-        report(&shows, &done, &[], &mut self.known);
+        self.report(&shows, &done, &[]);
         if done.verdict != RunVerdict::Valid && self.verdicts.first() == Some(&RunVerdict::Valid) {
             print_line!(
                 "      if the database takes only smaller values, lower client.max_value_size"
             );
         }
-        self.verdicts.push(done.verdict);
         Ok(())
     }
 }
