@@ -155,6 +155,16 @@ struct Idle {
     is_claimed: bool,
 }
 
+impl Idle {
+    fn new(flag: &'static str, why: impl Into<String>, is_claimed: bool) -> Idle {
+        Idle {
+            flag,
+            why: why.into(),
+            is_claimed,
+        }
+    }
+}
+
 /// Returns a note for each flag that has no effect but is allowed. `in_all_modes` is true
 /// for the command `modes`, and `is_swarm` if a swarm draws the runs.
 ///
@@ -170,11 +180,8 @@ pub fn idle(
     let mut found = of_system(args, plan, system, in_all_modes);
     // A drawn fault may need any of these flags.
     if is_swarm {
-        found.push(Idle {
-            flag: "cadence",
-            why: "a swarm always has the cadence deck".into(),
-            is_claimed: false,
-        });
+        let why = "a swarm always has the cadence deck";
+        found.push(Idle::new("cadence", why, false));
     } else {
         found.extend(of_faults(args, plan, system));
     }
@@ -183,16 +190,11 @@ pub fn idle(
     }
     if !is_swarm || given.has("workload") {
         found.extend(of_workload(&plan.stimulus.workload));
-        found.extend(plan.why_no_lasting_writes().map(|why| Idle {
-            flag: "lasting-writes",
-            why: why.into(),
-            is_claimed: true,
-        }));
-        found.extend(plan.why_no_lasting_writes().map(|why| Idle {
-            flag: "preload",
-            why: why.into(),
-            is_claimed: plan.stimulus.load.preload.is_some(),
-        }));
+        if let Some(why) = plan.why_no_lasting_writes() {
+            let has_old_data = plan.stimulus.load.preload.is_some();
+            found.push(Idle::new("lasting-writes", why, true));
+            found.push(Idle::new("preload", why, has_old_data));
+        }
     }
     let mut notes = Vec::new();
     for idle in found.into_iter().filter(|idle| given.has(idle.flag)) {
@@ -234,13 +236,7 @@ fn of_workload(workload: &str) -> impl Iterator<Item = Idle> {
 fn of_system(args: &RunArgs, plan: &Plan, system: &dyn Database, in_all_modes: bool) -> Vec<Idle> {
     let name = system.name();
     let mut idle = Vec::new();
-    let mut add = |flag, why: String, is_claimed| {
-        idle.push(Idle {
-            flag,
-            why,
-            is_claimed,
-        });
-    };
+    let mut add = |flag, why: String, is_claimed| idle.push(Idle::new(flag, why, is_claimed));
     // Only databases built from this workspace can have planted bugs and record evidence
     // for the white-box check.
     if system.capabilities().white_box.is_none() {
@@ -311,13 +307,7 @@ fn of_system(args: &RunArgs, plan: &Plan, system: &dyn Database, in_all_modes: b
 /// faults or has a schedule.
 fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
     let mut idle = Vec::new();
-    let mut add = |flag, why: &str, is_claimed| {
-        idle.push(Idle {
-            flag,
-            why: why.into(),
-            is_claimed,
-        });
-    };
+    let mut add = |flag, why: &str, is_claimed| idle.push(Idle::new(flag, why, is_claimed));
     let is_scheduled = !plan.stimulus.schedule.is_empty();
     add("episode", "only --nemesis swarm has episodes", false);
     if !plan.runs_one_program() {
@@ -374,7 +364,7 @@ fn of_faults(args: &RunArgs, plan: &Plan, system: &dyn Database) -> Vec<Idle> {
 /// Returns `--disk-model` if no disk of the harness can lose power in the run.
 fn of_disks(args: &RunArgs, plan: &Plan, system: &dyn Database, is_swarm: bool) -> Option<Idle> {
     let sandbox = named("--sandbox", &args.sandbox, &Wanted::NAMED).unwrap_or_default();
-    let why = match is_swarm {
+    let why: String = match is_swarm {
         true => support::problem_with_disks(sandbox)?,
         false if support::disks_lose_power(plan, system) => return None,
         false => {
@@ -382,11 +372,8 @@ fn of_disks(args: &RunArgs, plan: &Plan, system: &dyn Database, is_swarm: bool) 
                 .into()
         }
     };
-    Some(Idle {
-        flag: "disk-model",
-        why,
-        is_claimed: !plan.disk_model().is_default(),
-    })
+    let is_claimed = !plan.disk_model().is_default();
+    Some(Idle::new("disk-model", why, is_claimed))
 }
 
 /// Returns whether the fault kills or stops nodes. The answer comes from four
