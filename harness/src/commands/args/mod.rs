@@ -461,16 +461,14 @@ fn search_budget(text: &str) -> Result<u32, String> {
 /// # Errors
 /// The user gave more than the database can have: exit code 64.
 pub(super) fn nodes(given: Option<u16>, system: &dyn databases::Database) -> Result<u16, Error> {
-    let (usual, most) = (
-        system.capabilities().usual_nodes,
-        system.capabilities().max_nodes,
-    );
-    let least = system.capabilities().min_nodes;
+    let can = system.capabilities();
+    let least = can.min_nodes;
+    let most = can.max_nodes;
+    let usual = can.usual_nodes.unwrap_or(flags::DEFAULT_NODES);
+
     match given {
-        None => Ok(usual.unwrap_or(flags::DEFAULT_NODES).max(least).min(most)),
-        Some(asked)
-            if system.capabilities().services.len() > 1 && !(least..=most).contains(&asked) =>
-        {
+        None => Ok(usual.max(least).min(most)),
+        Some(asked) if can.services.len() > 1 && !(least..=most).contains(&asked) => {
             Err(usage(format!(
                 "--nodes {asked}: the services under test of {} can have {least} to {most} nodes: drop --nodes, or choose one with --service",
                 system.name()

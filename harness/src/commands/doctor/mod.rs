@@ -6,7 +6,7 @@ mod steps;
 
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 
 use sandbox::clock::Clock;
@@ -294,23 +294,13 @@ fn shim(folder: &Path) -> Option<String> {
 
 fn cargo() -> Option<String> {
     let cargo = std::env::var_os("CARGO").map_or_else(|| PathBuf::from("cargo"), PathBuf::from);
-    quiet(Command::new(cargo).arg("--version"))
-        .then_some(())
-        .map_or(Some("install Rust 1.100 or newer".into()), |()| None)
+    let output = Command::new(cargo).arg("--version").output();
+    let works = output.is_ok_and(|output| output.status.success());
+    (!works).then(|| "install Rust 1.100 or newer".into())
 }
 
 /// Returns which program of an installed harness is missing; `None` if all are there.
 fn lacking(folder: &Path) -> Option<String> {
     let node = binaries::installed(folder, "node", false);
     node.err().map(|error| error.to_string())
-}
-
-/// Runs a command without showing its output. Returns whether it succeeded.
-fn quiet(command: &mut Command) -> bool {
-    let status = command
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        .status();
-    status.is_ok_and(|status| status.success())
 }

@@ -110,14 +110,14 @@ impl Cell {
     }
 
     /// Returns the results of the run. If files are missing, they say how the process ended.
-    fn ended(&self, outcome: &Outcome) -> Trial {
+    fn ended(&self, verdict: RunVerdict, outcome: &Outcome) -> Trial {
         let measured = Measured::of(&outcome.folder);
         let why = || outcome.cut_short.clone();
         let measured = measured.map_err(|_| why().unwrap_or_else(|| outcome.exit.to_string()));
         let name = outcome.folder.file_name().filter(|_| measured.is_ok());
         Trial {
             run: name.map(|name| self.folder().join(name)),
-            ..self.trial(Some(outcome.verdict), measured)
+            ..self.trial(Some(verdict), measured)
         }
     }
 }
@@ -144,10 +144,7 @@ impl Source for Table<'_> {
         outcome: &Outcome,
     ) -> Result<Option<Trial>, Error> {
         let cell = &self.cells[job.position];
-        let trial = Trial {
-            verdict: Some(record.verdict()),
-            ..cell.ended(outcome)
-        };
+        let trial = cell.ended(record.verdict(), outcome);
         self.trials.insert(cell.name(), trial.clone());
 
         let name = if self.args.system.len() == 1 {
