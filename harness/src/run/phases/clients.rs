@@ -106,12 +106,14 @@ impl Generator for Followed {
 
 impl Clients {
     /// Starts the clients on `runtime`, and creates the history. `ledger` has the writes that the cluster owes already.
+    /// The ledger orders the operations of a copy after the `earlier_events` of the history that the copy continues.
     ///
     /// # Errors
     /// The history cannot be created: exit code 73.
     pub(in crate::run) async fn start(
         testbed: Testbed<'_>,
         ledger: Ledger,
+        earlier_events: u64,
         runtime: &Handle,
     ) -> Result<Clients, Error> {
         let Testbed { plan, cluster, .. } = testbed;
@@ -141,17 +143,8 @@ impl Clients {
             load: OnceLock::new(),
             stopped: testbed.stop.sender.subscribe(),
             rate: plan.stimulus.rate,
-            earlier_events: 0,
-        })
-    }
-
-    /// Lets the ledger order the operations of a copy after those of the history that the copy continues.
-    #[must_use]
-    pub(in crate::run) fn continuing(self, earlier_events: u64) -> Clients {
-        Clients {
             earlier_events,
-            ..self
-        }
+        })
     }
 
     /// Returns the channel on which the nemesis enters its faults into the history.

@@ -115,7 +115,7 @@ impl Phases<'_> {
         let unrecorded = startup::run(testbed, &mut supervisor, self.old_keys.as_ref()).await?;
         let ledger = plan.promised().ledger();
         *cluster.serving().observers() = plan.observers();
-        let clients = Clients::start(testbed, ledger, for_clients).await?;
+        let clients = Clients::start(testbed, ledger, 0, for_clients).await?;
         let calls = Calls::begin(plan, cluster, (progress, stop), clients.call_events()).await;
 
         let faults = Faults {

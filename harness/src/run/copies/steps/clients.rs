@@ -16,6 +16,7 @@ use crate::run::pacing::Shared;
 use crate::run::phases::Testbed;
 use crate::run::phases::clients::Clients;
 use cluster::health::recovery::Problem;
+use console::exit::Error;
 use records::run::copies::Outcome;
 use stdx::sync::lock;
 
@@ -44,10 +45,11 @@ impl Steps<'_> {
     ) -> Result<Option<FinalReads>, End> {
         let plan = self.testbed.plan;
         if so_far.clients.is_none() {
-            let clients = Clients::start(self.testbed, Ledger::default(), self.for_clients).await;
-            let clients =
-                clients.map_err(|error| End::Unstarted(Outcome::Undecided(error.message)))?;
-            so_far.clients = Some(clients.continuing(self.order.past.events.len() as u64));
+            let earlier_events = self.order.past.events.len() as u64;
+            let ledger = Ledger::default();
+            let clients = Clients::start(self.testbed, ledger, earlier_events, self.for_clients);
+            let undecided = |error: Error| End::Unstarted(Outcome::Undecided(error.message));
+            so_far.clients = Some(clients.await.map_err(undecided)?);
         }
         let (Some(workload), Some(clients)) = (self.testbed.workload(), &so_far.clients) else {
             return Ok(None);
