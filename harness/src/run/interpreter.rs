@@ -514,17 +514,20 @@ impl Interpreter {
             // take effect at any time.
             worker.process = worker.new_process(count);
         }
-        if kind == Kind::Ok && !open.is_final {
-            let took = time.saturating_sub(open.since);
-            self.totals.latencies.add(nanos(took));
-        }
-        match kind {
-            Kind::Ok if open.is_final => 0,
-            Kind::Ok => self.totals.ok.fetch_add(1, Relaxed),
-            Kind::Fail if is_mismatch => self.totals.mismatches.fetch_add(1, Relaxed),
-            Kind::Fail => self.totals.fail.fetch_add(1, Relaxed),
-            _ => self.totals.info.fetch_add(1, Relaxed),
+        let total = match kind {
+            Kind::Ok if open.is_final => None,
+            Kind::Ok => {
+                let took = time.saturating_sub(open.since);
+                self.totals.latencies.add(nanos(took));
+                Some(&self.totals.ok)
+            }
+            Kind::Fail if is_mismatch => Some(&self.totals.mismatches),
+            Kind::Fail => Some(&self.totals.fail),
+            _ => Some(&self.totals.info),
         };
+        if let Some(total) = total {
+            total.fetch_add(1, Relaxed);
+        }
         if done.worker < self.first_reserve {
             self.free.push_back(done.worker);
         }

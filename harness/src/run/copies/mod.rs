@@ -112,6 +112,11 @@ enum Patience {
     Short(Duration),
 }
 
+/// Returns the record of a crash state that has passed. Its answers would only fill the file.
+pub(super) fn passed() -> CopyResult {
+    Outcome::Read(Default::default()).into()
+}
+
 impl<'a> Copies<'a> {
     pub(super) fn new(
         first: Testbed<'a>,

@@ -10,8 +10,9 @@ use serde_json::json;
 
 use super::shell::{End, NODE};
 use crate::run::calls::output::{self, END};
+use crate::run::copies::passed;
 use records::run::calls::{self, CallValue};
-use records::run::copies::{CopyResult, CopyRun, Cut, Outcome};
+use records::run::copies::{CopyResult, CopyRun, Cut};
 
 /// Most bytes of the output of `--dump`.
 pub(super) const MOST_DUMP_BYTES: usize = 64 << 20;
@@ -164,9 +165,4 @@ impl Complaint {
             ..passed()
         }
     }
-}
-
-/// Returns the result of a copy whose check has passed.
-pub(super) fn passed() -> CopyResult {
-    Outcome::Read(Default::default()).into()
 }

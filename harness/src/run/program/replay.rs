@@ -4,8 +4,8 @@ use std::path::Path;
 use std::{fs, io};
 
 use super::Test;
-use super::answer::passed;
 use super::shell::{End, NODE};
+use crate::run::copies::passed;
 use records::plan::Judging;
 use records::run::calls::{self, DATA, HOME, TEMPORARY};
 use records::run::copies::{CopyResult, Cut};

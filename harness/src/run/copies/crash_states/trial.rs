@@ -18,7 +18,7 @@ use crate::run::final_reads::may_be_stale;
 use cluster::copies::Files;
 use records::node::NodeId;
 use records::run::calls;
-use records::run::copies::{self, CopyResult, CopyRun, Cut, Outcome};
+use records::run::copies::{self, CopyResult, CopyRun, Cut};
 use records::run::crash_states::CrashState;
 use stdx::files;
 use verdict::checks::copies::{FirstRun, Judgement, events_before};
@@ -316,9 +316,4 @@ impl Drop for Bench<'_> {
         // Ignore an error: it only leaves files behind.
         let _ = files::remove(&self.copies.first.directory.join(Bench::logs()));
     }
-}
-
-/// Returns the record of a state that has passed. Its answers would only fill the file.
-pub(super) fn passed() -> CopyResult {
-    Outcome::Read(Default::default()).into()
 }

@@ -22,7 +22,7 @@ use super::budget::Budget;
 use super::description::{EarlierCopy, Source};
 use super::tally::Tally;
 use super::triage::Triage;
-use super::trial::{self, Attempt, Bench, Halt};
+use super::trial::{Attempt, Bench, Halt};
 use crate::run::copies::{Copies, Load, Patience};
 use cluster::disks::recording::rules;
 use console::counts::counted;
@@ -458,7 +458,7 @@ impl<'a> Examination<'a> {
             state.recorded = None;
             self.tally.file.copies.push(StartedState {
                 state,
-                result: trial::passed(),
+                result: crate::run::copies::passed(),
             });
         }
         Ok((Outcome::Passed, trial.into_source()))
