@@ -4,7 +4,6 @@ use std::future::pending;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::run::phases::shutdown::Crashes;
 use cluster::Cluster;
 use cluster::health::recovery;
 use cluster::health::recovery::FailedRecovery;
@@ -52,9 +51,9 @@ impl KnownDeadline<'_> {
 
     /// Returns the failures of a run with this end and with the crashes so far, which may have caused a failed recovery.
     fn failures(&self, cluster: &Cluster, mut ending: RunEnd) -> Option<Vec<Failure>> {
-        let crashes = Crashes::so_far(cluster);
-        ending.causes.extend(crashes.causes);
-        ending.node_failures = crashes.clauses;
+        let (crashes, clauses) = cluster.diagnosis().causes_of_crashes();
+        ending.causes.extend(crashes);
+        ending.node_failures = clauses;
         ending.environment.clone_from(&self.environment);
         ending.set_clues(cluster.diagnosis().clues());
 

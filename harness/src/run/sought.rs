@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::run::online_check::OnlineFindings;
 use crate::run::phases::ending::PhaseRecords;
-use crate::run::phases::shutdown::Crashes;
 use cluster::Cluster;
 use records::plan::Plan;
 use verdict::checks;
@@ -74,7 +73,7 @@ pub(super) async fn failures_so_far(
     cluster: &Cluster,
     mut recorded: PhaseRecords,
 ) -> Vec<Failure> {
-    recorded.logs.crashes = Crashes::so_far(cluster);
+    (recorded.logs.crashes, recorded.logs.crash_clauses) = cluster.diagnosis().causes_of_crashes();
     let ending = recorded.flatten();
 
     let directory = cluster.addresses().folder().to_owned();

@@ -128,8 +128,8 @@ impl PhaseRecords {
             obligations: commands.unmet.clone(),
             not_tested: not_tested.cloned().collect(),
 
-            causes: causes.chain(&logs.crashes.causes).cloned().collect(),
-            node_failures: logs.crashes.clauses.clone(),
+            causes: causes.chain(&logs.crashes).cloned().collect(),
+            node_failures: logs.crash_clauses.clone(),
             forbidden_lines: logs.forbidden_lines.clone(),
             fatal_lines: logs.fatal_lines.clone(),
             clues: logs.clues.iter().map(|clue| clue.name.clone()).collect(),

@@ -11,7 +11,10 @@ use records::run::stacks::Occasion;
 /// Record of the search of the logs.
 #[derive(Clone, Default)]
 pub(in crate::run) struct Logs {
-    pub(in crate::run) crashes: Crashes,
+    /// Nodes that ended by themselves.
+    pub(in crate::run) crashes: Vec<Cause>,
+    /// The same for people.
+    pub(in crate::run) crash_clauses: Vec<String>,
     pub(in crate::run) forbidden_lines: Vec<Cause>,
     pub(in crate::run) fatal_lines: Vec<FatalLine>,
     /// Logs that grew too fast to be searched.
@@ -19,21 +22,6 @@ pub(in crate::run) struct Logs {
     pub(in crate::run) clues: Vec<Clue>,
     /// Nodes that started with a damaged file and did not notice, each with the file.
     pub(in crate::run) unnoticed_damage: Vec<String>,
-}
-
-/// Nodes that ended by themselves.
-#[derive(Clone, Default)]
-pub(in crate::run) struct Crashes {
-    pub(in crate::run) causes: Vec<Cause>,
-    /// The same for people.
-    pub(in crate::run) clauses: Vec<String>,
-}
-
-impl Crashes {
-    pub(in crate::run) fn so_far(cluster: &Cluster) -> Crashes {
-        let (causes, clauses) = cluster.diagnosis().causes_of_crashes();
-        Crashes { causes, clauses }
-    }
 }
 
 /// Ends all nodes for good, and searches their logs. Takes the stacks of those that are stuck in a failed recovery.
@@ -46,9 +34,12 @@ pub(in crate::run) async fn run(cluster: &Cluster, failed: Option<&FailedRecover
     }
     cluster.processes().end_for_good();
 
+    let unsearched = cluster.diagnosis().finish_trimming();
+    let (crashes, crash_clauses) = cluster.diagnosis().causes_of_crashes();
     Logs {
-        unsearched: cluster.diagnosis().finish_trimming(),
-        crashes: Crashes::so_far(cluster),
+        unsearched,
+        crashes,
+        crash_clauses,
         forbidden_lines: cluster.diagnosis().forbidden_lines(),
         fatal_lines: cluster.diagnosis().fatal_lines(),
         clues: cluster.diagnosis().clues(),

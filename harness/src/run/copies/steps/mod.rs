@@ -121,7 +121,7 @@ impl Steps<'_> {
 
         let mut ending = so_far.ending;
         if failed.is_none()
-            && logs.crashes.causes.is_empty()
+            && logs.crashes.is_empty()
             && matches!(cluster.addresses().origin(), Some(Origin::DataDirectories))
             && let Some((checks, first)) = self.checks()
         {
@@ -133,7 +133,7 @@ impl Steps<'_> {
                 .add_reports_of_commands(&mut logs.forbidden_lines);
         }
         ending.recovers_within_ns = nanos(cluster.profile().recovers_within);
-        ending.node_failures = logs.crashes.clauses;
+        ending.node_failures = logs.crash_clauses;
         ending.forbidden_lines = logs.forbidden_lines;
         ending.set_clues(logs.clues);
         if let Some(failed) = &failed {
@@ -143,7 +143,7 @@ impl Steps<'_> {
             ending.causes.clone_from(&failed.causes);
             ending.machine.clone_from(&failed.machine);
         }
-        ending.causes.extend(logs.crashes.causes);
+        ending.causes.extend(logs.crashes);
 
         let run = CopyRun {
             events,
