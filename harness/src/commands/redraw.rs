@@ -2,24 +2,13 @@
 
 use std::path::Path;
 
-use checker::History;
-
 use crate::commands::{check, stored_secrets};
 use console::exit::{self, Error};
 use console::stdout::print_line;
 use records::result::verdict::VerdictFile;
 use records::result::verdict::{NO_HISTORY, judged_and_deleted};
-use records::run::load;
 use report::Run;
 use verdict::checks::{self, JudgedRun};
-
-/// Reads the history of a run. An incomplete last line is left out.
-///
-/// # Errors
-/// The history is missing (exit code 66) or damaged (65).
-pub fn history(folder: &Path) -> Result<History, Error> {
-    load::read_history(&folder.join(records::HISTORY)).map(|(history, _)| history)
-}
 
 /// Writes the report again from the stored verdict, without judging the run again.
 ///

@@ -6,9 +6,6 @@ mod slower;
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use checker::History;
-
-use crate::commands::redraw;
 use console::exit::{self, Error, RunVerdict};
 use console::stdout::print_line;
 use records::result::summary::{self, Summary};
@@ -77,7 +74,7 @@ fn read(folder: &Path) -> Result<Compared, Error> {
             has_history: false,
         });
     }
-    let history: History = redraw::history(folder)?;
+    let (history, _) = load::read_history(&folder.join(records::HISTORY))?;
     let injections = load::injections(folder)?;
     let observations = load::observations(folder)?;
     let (figures, seconds) = verdict::metrics::summary::measured(
