@@ -132,8 +132,8 @@ impl Config {
 }
 
 /// One service: how its nodes start. All texts may have placeholders.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 pub struct Node {
     /// Name of the service.
     #[serde(skip)]
@@ -151,7 +151,6 @@ pub struct Node {
     pub faults: bool,
     /// `true` for a job that runs once, such as a migration. The job must exit with 0 before the load begins, and gets
     /// no faults.
-    #[serde(default)]
     pub once: bool,
     /// `true` if the service may finish, so that exit code 0 does not count as a crash. This does not apply if a fault
     /// has stopped the node before, or if clients talk to it. For a Compose file, Ordeal guesses the value.
@@ -162,27 +161,21 @@ pub struct Node {
     /// runs the test commands.
     pub spared: Option<bool>,
     /// Kinds of faults that the service does not get.
-    #[serde(default)]
     pub exempt_from: BTreeSet<FaultClass>,
     /// Restart policy for a node that exits, as in Docker. The default is `no`. Once the cluster is ready, an exit with
     /// an error still counts as a crash, and the node is restarted at most five times.
-    #[serde(default)]
     pub restart: RestartPolicy,
     /// Services that must be ready before this service first starts. To wait for another stage than `ready`, write a
     /// table.
-    #[serde(default)]
     pub after: Names<Stage>,
     /// Host name of a node. It may contain `{id}` and `{name}`. The default is `{name}` for a service, and the
     /// machine's host name in `[node]`.
     pub hostname: Option<String>,
     /// Further names that resolve to a node. They may have `{id}` and `{name}`.
-    #[serde(default)]
     pub aliases: Vec<String>,
     /// Each name of a node also resolves as `NAME.DOMAIN`.
-    #[serde(default)]
     pub domains: Vec<String>,
     /// A fixed IPv4 address for each node, outside `10.77.0.0/24`.
-    #[serde(default)]
     pub addresses: Vec<Ipv4Addr>,
     /// Fixed port for clients.
     pub client_port: Option<NonZeroU16>,
@@ -191,7 +184,6 @@ pub struct Node {
     /// Further ports of this service. A table gives them fixed numbers.
     ///
     /// The reader adds those that all services have.
-    #[serde(default)]
     pub ports: Ports,
     /// Ports that speak HTTP, on which `request-point` can make single requests fail: `true` for the client port, or up
     /// to eight port names and numbers. For S3 images that Ordeal recognizes, the S3 port is the default.
@@ -206,34 +198,27 @@ pub struct Node {
     pub binary: Option<String>,
     /// Program and arguments. A path is relative to the system file's directory. With an image, the default is the
     /// image's command, unless `entrypoint` is set.
-    #[serde(default)]
     pub command: Vec<String>,
     /// Up to eight programs by name, instead of `command`. Not available with an image.
-    #[serde(default)]
     pub programs: BTreeMap<String, Program>,
     /// Name of the program in `programs` that gets `--binary`, `--node-flag` and `peer_arguments`.
     pub tested: Option<String>,
     /// `true` turns `--node-flag=--name=value` into the two arguments `--name` and `value`.
-    #[serde(default)]
     pub split_flags: bool,
     /// Resource faults that cannot work on this program. For example, Go and Java reserve memory in advance, so
     /// `memory` has no effect on them.
-    #[serde(default)]
     pub without_faults: Vec<LimitFault>,
     /// User that runs the node and its setup, if Ordeal runs as root. With an image: `USER` or `USER:GROUP`, instead of
     /// the image's user.
     pub user: Option<String>,
     /// Environment variables. With an image, they add to the image's.
-    #[serde(default)]
     pub environment: BTreeMap<String, String>,
     /// Files to write before the first start: the content for each path below `{data}`.
-    #[serde(default)]
     pub files: BTreeMap<String, String>,
     /// Commands to run before the first start, such as `initdb`.
-    #[serde(default)]
     pub setup: Vec<Vec<String>>,
     /// Commands to run after each start, such as one that unseals the store. Each is repeated until it succeeds.
-    #[serde(default, deserialize_with = "commands")]
+    #[serde(deserialize_with = "commands")]
     pub after_start: Vec<Vec<String>>,
     /// Template for each node in the list `{peers}`. The default is `{peer}`.
     #[serde(default = "each")]
@@ -242,13 +227,10 @@ pub struct Node {
     #[serde(default = "separator")]
     pub peer_separator: String,
     /// Arguments that are added to the command once for each node in `{peers}`, such as `["--peer", "{id}={peer}"]`.
-    #[serde(default)]
     pub peer_arguments: Vec<String>,
     /// `true` leaves the node itself out of `{peers}`.
-    #[serde(default)]
     pub only_other_peers: bool,
     /// Further lists of nodes, for `{peers.NAME}`.
-    #[serde(default)]
     pub peers: BTreeMap<String, Peers>,
     /// Command that succeeds once the node is ready. By default, a node is ready when it answers a read and a write.
     /// With an image, this command replaces `HEALTHCHECK`, and `[]` disables the health check.
@@ -262,18 +244,14 @@ pub struct Node {
     pub version_flag: Option<String>,
     /// Command that prints the version, for a program that has no `version_flag`. The only placeholder allowed is
     /// `{binary}`.
-    #[serde(default)]
     pub version_command: Vec<String>,
     /// Flags that `--node-flag` must not set. With this field, each `--node-flag` must look like `--name` or
     /// `--name=value`.
-    #[serde(default)]
     pub fixed_flags: Vec<String>,
     /// If `true`, Ordeal runs a copy of the program, so that a rebuild cannot change it during a run. The program must
     /// not depend on other files in its directory.
-    #[serde(default)]
     pub copy_binary: bool,
     /// `true` if the signal for a clean shutdown is SIGINT instead of SIGTERM.
-    #[serde(default)]
     pub stops_by_interrupt: bool,
     /// Container image that each node runs, instead of programs on the host.
     pub image: Option<String>,
@@ -285,10 +263,8 @@ pub struct Node {
     /// With an image: the working directory, which is created if it is missing.
     pub working_directory: Option<String>,
     /// With an image: `true` runs an init process as PID 1, which reaps orphans and forwards signals.
-    #[serde(default)]
     pub init: bool,
     /// With an image: `true` makes the root file system read-only, so that only mounts are writable.
-    #[serde(default)]
     pub read_only: bool,
     /// With an image: the signal that stops PID 1. By default, the image's stop signal, or else SIGTERM.
     pub stop_signal: Option<String>,
@@ -296,45 +272,30 @@ pub struct Node {
     /// default 10 s.
     pub stop_within: Option<Time<0>>,
     /// With an image: directories in memory, such as `/scratch:size=64m`.
-    #[serde(default)]
     pub tmpfs: Vec<String>,
     /// With an image: volumes and bind mounts, as `[SOURCE:]TARGET[:OPTIONS]`.
-    #[serde(default)]
     pub volumes: Vec<String>,
     /// With an image: whether a power loss also discards unsynced writes outside volumes. By default it does, unless
     /// the container keeps data in a volume.
     pub root_at_risk: Option<bool>,
     /// With an image: further groups of the user, by name or number.
-    #[serde(default)]
     pub group_add: Vec<Text>,
     /// With an image: commands that run in the container after each start. The node is not ready until they have
     /// finished.
-    #[serde(default)]
     pub post_start: Vec<Hook>,
     /// With an image: resource limits such as `{ memlock = -1, nofile = { soft = 1024, hard = 4096 } }`. A limit above
     /// the machine's hard limit is lowered, with a warning.
-    #[serde(default)]
     pub ulimits: BTreeMap<String, Limit>,
     /// With an image: kernel parameters for the network or for IPC. A parameter that cannot be set on this machine is
     /// skipped, with a warning.
-    #[serde(default)]
     pub sysctls: BTreeMap<String, Text>,
     /// With an image: `true` keeps standard input open, so that a shell waits instead of exiting.
-    #[serde(default)]
     pub stdin_open: bool,
     /// With an image: further entries of `/etc/hosts`, as `NAME=ADDRESS`.
-    #[serde(default)]
     pub extra_hosts: Vec<String>,
     /// With an image: `false` turns off Ordeal's name server in the container, so that the container can use port 53.
     /// That is the default if the image exposes this port.
     pub name_server: Option<bool>,
-}
-
-impl Default for Node {
-    fn default() -> Node {
-        // Another kind of input than text would compile the readers of all fields a second time.
-        toml::from_str("").expect("each field has a default")
-    }
 }
 
 /// Reads one command, or a list of commands.
@@ -503,7 +464,7 @@ pub(super) fn separator() -> String {
 
 /// How clients reach the database: by a client of Ordeal, by a program, or by HTTP requests.
 #[derive(Clone, Debug, Default, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[serde(deny_unknown_fields, default)]
 pub struct Client {
     /// Service or group that clients talk to. Required if the system has several services.
     pub service: Option<String>,
@@ -516,19 +477,15 @@ pub struct Client {
     /// Program that speaks the client protocol on its standard input and output.
     pub program: Option<Vec<String>>,
     /// `true` if the node's own program speaks the client protocol, as for a library.
-    #[serde(default)]
     pub in_node: bool,
     /// Settings that the client gets in the handshake. Values may contain placeholders.
-    #[serde(default)]
     pub settings: toml::Table,
     /// Nodes that serve clients. The default is `any`.
-    #[serde(default)]
     pub served_by: ServedBy,
     /// Time limit of an operation. The default is 1 s.
     pub timeout: Option<Time<10>>,
     /// Levels for `--isolation`: `read-uncommitted`, `read-committed`, `repeatable-read` or `serializable`. Not
     /// available if the client consists of HTTP requests.
-    #[serde(default)]
     pub isolation: Levels,
     /// HTTP request that reads a key.
     pub read: Option<Request>,
@@ -644,8 +601,8 @@ fn ok() -> Vec<u16> {
 }
 
 /// How to find the leader.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
+#[derive(Clone, Debug, Default, Deserialize)]
+#[serde(deny_unknown_fields, default)]
 pub struct Leader {
     /// Service or group that has the leader. By default, the service that clients talk to.
     pub service: Option<String>,
@@ -655,12 +612,10 @@ pub struct Leader {
     /// has the leader.
     pub path: Option<String>,
     /// Headers of that request, with placeholders.
-    #[serde(default)]
     pub headers: Headers,
     /// JSON pointer to the node's role.
     pub role: Option<String>,
     /// Value of the role that the leader reports.
-    #[serde(default)]
     pub is: serde_json::Value,
     /// JSON pointer to the term, if the database has one.
     pub term: Option<String>,
@@ -671,7 +626,6 @@ pub struct Leader {
     /// JSON pointer to the leader that the node follows: its `{id}` or its `{name}`.
     pub leader: Option<String>,
     /// Values of the role that a candidate reports.
-    #[serde(default)]
     pub candidate: Vec<serde_json::Value>,
     /// JSON pointer to the commit index.
     pub commit: Option<String>,
