@@ -71,7 +71,10 @@ impl Deployment for Cluster {
             let home = (!follows_leader).then_some(first);
             Box::new(ToLeader::new(self, home, timeout))
         } else {
-            Box::new(self.connection(first, timeout, follows_leader, false))
+            match self.connection(first, timeout, follows_leader, false) {
+                Connection::Http(http) => Box::new(http),
+                Connection::Program(program) => program,
+            }
         }
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use workloads::{Found, ReadWriteReply, ReadWriteTxn, Step};
 
 use super::{Cluster, Connection};
-use cluster::deployment::{Client as _, Error};
+use cluster::deployment::Error;
 use records::node::NodeId;
 
 /// Time limit for reading the journal.

@@ -15,15 +15,16 @@ mod step;
 mod to_leader;
 
 use std::collections::BTreeMap;
+use std::ops::{Deref, DerefMut};
 use std::os::fd::OwnedFd;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
+use workloads::Op;
 use workloads::native_lock::LockAct;
 use workloads::native_queue::QueueAct;
-use workloads::{Op, Reply};
 
 use super::remarks::Remarks;
 use crate::file::child::Start;
@@ -41,7 +42,7 @@ use crate::file::{ClientProgram, template};
 use crate::http::http_from;
 use crate::messages::Hello;
 use cluster::deployment::backups::Archive;
-use cluster::deployment::{BoxFuture, Client, Error, Library as _, Probes as _, Reports};
+use cluster::deployment::{Client, Error, Library as _, Probes as _, Reports};
 use console::exit;
 use records::node::NodeId;
 use records::plan::Plan;
@@ -124,47 +125,22 @@ enum Connection {
     Program(Box<Program>),
 }
 
-impl Client for Connection {
-    fn prepare(&mut self) -> BoxFuture<'_, ()> {
+impl Deref for Connection {
+    type Target = dyn Client;
+
+    fn deref(&self) -> &Self::Target {
         match self {
-            Connection::Http(http) => http.prepare(),
-            Connection::Program(program) => program.prepare(),
+            Connection::Http(http) => http,
+            Connection::Program(program) => &**program,
         }
     }
+}
 
-    fn invoke<'a>(&'a mut self, op: &'a Op) -> BoxFuture<'a, Result<Reply, Error>> {
+impl DerefMut for Connection {
+    fn deref_mut(&mut self) -> &mut Self::Target {
         match self {
-            Connection::Http(http) => http.invoke(op),
-            Connection::Program(program) => program.invoke(op),
-        }
-    }
-
-    fn revision(&self) -> Option<u64> {
-        match self {
-            Connection::Http(http) => http.revision(),
-            Connection::Program(program) => program.revision(),
-        }
-    }
-
-    fn answered_by(&self) -> Option<NodeId> {
-        match self {
-            Connection::Http(http) => http.answered_by(),
-            Connection::Program(program) => program.answered_by(),
-        }
-    }
-
-    fn keeps_session(&self) -> bool {
-        matches!(self, Connection::Program(program) if program.keeps_session())
-    }
-
-    fn has_failed_itself(&self) -> bool {
-        matches!(self, Connection::Program(program) if program.has_failed_itself())
-    }
-
-    fn node(&self) -> NodeId {
-        match self {
-            Connection::Http(http) => http.node(),
-            Connection::Program(program) => program.node(),
+            Connection::Http(http) => http,
+            Connection::Program(program) => &mut **program,
         }
     }
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::step::Step;
 use super::{Cluster, Connection, replica};
 use crate::file::config::Leader;
-use cluster::deployment::{Client as _, Reports};
+use cluster::deployment::Reports;
 use records::node::NodeId;
 use records::run::observation::NodeStatus;
 use stdx::sync::lock;
