@@ -6,12 +6,7 @@ use std::time::Duration;
 use cluster::deployment::Error;
 use console::exit;
 
-/// Creates an HTTP client that never repeats a request by itself.
-pub(super) fn http(timeout: Duration) -> Result<reqwest::Client, exit::Error> {
-    http_from(None, timeout)
-}
-
-/// Creates the same client, which connects from the given address of this machine.
+/// Creates an HTTP client that never repeats a request by itself. It connects from the given address of this machine.
 pub(super) fn http_from(
     from: Option<IpAddr>,
     timeout: Duration,

@@ -166,33 +166,26 @@ pub struct Http {
 }
 
 impl Http {
-    /// Creates a client of one node. `timeout` limits each request.
+    /// Creates a client of one node. `timeout` limits each request. A client of the harness bypasses links and
+    /// proxies, so that no fault is spent on a probe.
     pub fn new(
         addresses: &Arc<RunAddresses>,
         described: &Arc<Config>,
         node: NodeId,
         timeout: Duration,
         follows_leader: bool,
+        is_of_harness: bool,
     ) -> Http {
+        let from = addresses.workers().filter(|_| !is_of_harness);
         Http {
             addresses: addresses.clone(),
             described: described.clone(),
-            http: http_from(addresses.workers(), timeout)
-                .expect("the same client was built before"),
+            http: http_from(from, timeout).expect("the same client was built before"),
             node,
             follows_leader,
-            is_of_harness: false,
+            is_of_harness,
             value_size: 0,
             with_documents: BTreeSet::new(),
-        }
-    }
-
-    /// Lets the client bypass links and proxies, so that no fault is spent on a probe.
-    pub fn of_harness(self, timeout: Duration) -> Http {
-        Http {
-            http: http_from(None, timeout).expect("the same client was built before"),
-            is_of_harness: true,
-            ..self
         }
     }
 

@@ -22,7 +22,7 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use crate::http::http;
+use crate::http::http_from;
 use crate::messages;
 use crate::node::client::InProcess;
 use crate::{Asked, Capabilities, Database, Executable, Features, VersionCommand, known_verbs};
@@ -187,7 +187,7 @@ impl Deployer for Node {
             upgraded: Mutex::default(),
             plan: plan.clone(),
             flags: plan.revealed_node_flags(),
-            http: http(STATUS_TIMEOUT)?,
+            http: http_from(None, STATUS_TIMEOUT)?,
         }))
     }
 }

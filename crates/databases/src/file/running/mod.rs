@@ -291,12 +291,8 @@ impl Cluster {
         }
 
         let Some(client) = &self.client else {
-            let http = Http::new(addresses, config, node, timeout, follows_leader);
-            return Connection::Http(if of_harness {
-                http.of_harness(timeout)
-            } else {
-                http.padding(self.load.value_size)
-            });
+            let http = Http::new(addresses, config, node, timeout, follows_leader, of_harness);
+            return Connection::Http(http.padding(self.value_size(of_harness)));
         };
         let greeting = self.greeting(node, timeout, follows_leader, of_harness);
         let log = addresses.folder().join("nodes/clients.log");
