@@ -119,6 +119,12 @@ pub struct Config {
 }
 
 impl Config {
+    /// Returns the value of a placeholder such as `setting.reads`. `None` if it names no setting.
+    pub fn setting(&self, placeholder: &str) -> Option<String> {
+        let name = placeholder.strip_prefix("setting.")?;
+        Some(self.settings.get(name)?.0.clone())
+    }
+
     /// Returns the time limits that the file sets.
     pub fn limits(&self) -> TimeLimits {
         TimeLimits {

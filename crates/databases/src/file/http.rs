@@ -86,15 +86,7 @@ impl Filled {
         };
         let headers = request.headers.filled(|text| {
             Ok(template::fill(text, |name| {
-                of_operation(name).or_else(|| {
-                    Some(
-                        config
-                            .settings
-                            .get(name.strip_prefix("setting.")?)?
-                            .0
-                            .clone(),
-                    )
-                })
+                of_operation(name).or_else(|| config.setting(name))
             }))
         })?;
 
@@ -121,11 +113,7 @@ pub(super) fn curl(
         .read
         .as_ref()
         .filter(|_| matches!(op, Op::Read { .. }))?;
-    let Filled {
-        path,
-        body,
-        headers,
-    } = Filled::of(config, request, op, 0).ok()?;
+    let filled = Filled::of(config, request, op, 0).ok()?;
 
     let mut curl = addresses.command("curl");
     curl.args([
@@ -138,16 +126,16 @@ pub(super) fn curl(
         &request.method,
     ]);
     curl.args(["-w", " (status %{http_code} of %{url_effective})\\n"]);
-    if let Some(body) = body {
+    if let Some(body) = filled.body {
         curl.args(["-H", "content-type: application/json", "--data-raw", &body]);
     }
-    for (name, value) in &headers {
+    for (name, value) in &filled.headers {
         curl.args([
             "-H",
             &format!("{name}: {}", String::from_utf8_lossy(value.as_bytes())),
         ]);
     }
-    curl.arg(format!("http://{}{path}", addresses.client(node)));
+    curl.arg(format!("http://{}{}", addresses.client(node), filled.path));
     Some(curl)
 }
 
@@ -271,22 +259,19 @@ impl Http {
 
     async fn send(&self, op: &Op, request: &Request) -> Result<Received, Error> {
         let method = Method::from_bytes(request.method.as_bytes()).expect("it was checked");
-        let Filled {
-            path,
-            body,
-            headers,
-        } = Filled::of(&self.described, request, op, self.value_size).map_err(Error::Definite)?;
-        let url = format!("http://{}{path}", self.address());
+        let filled =
+            Filled::of(&self.described, request, op, self.value_size).map_err(Error::Definite)?;
+        let url = format!("http://{}{}", self.address(), filled.path);
         debug!(
             "HTTP request: {method} {url} {}",
-            body.as_deref().unwrap_or_default()
+            filled.body.as_deref().unwrap_or_default()
         );
 
         let mut asked = self.http.request(method.clone(), &url);
-        if let Some(body) = body {
+        if let Some(body) = filled.body {
             asked = asked.header("content-type", "application/json").body(body);
         }
-        let asked = asked.headers(headers);
+        let asked = asked.headers(filled.headers);
 
         let answer = asked.send().await.map_err(|error| lost(&error))?;
         let status = answer.status().as_u16();

@@ -61,10 +61,8 @@ impl<'de> Deserialize<'de> for Choices {
 /// Returns `[client.settings]` for a client that belongs to no node. Addresses stay placeholders.
 pub fn of_client(config: &Config) -> Value {
     let value = |name: &str| {
-        let setting = name.strip_prefix("setting.");
-        let text = setting.and_then(|name| config.settings.get(name));
-        match text {
-            Some(text) => Some(text.0.clone()),
+        match config.setting(name) {
+            Some(text) => Some(text),
             // No run has chosen ports yet, and a client may check that a setting has one.
             None if name.contains("port.") || name.ends_with("_port") => Some("1".into()),
             None => None,

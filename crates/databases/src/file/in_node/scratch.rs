@@ -100,8 +100,8 @@ impl<'a> ScratchNode<'a> {
         if !self.placeholders.iter().any(|known| known == name) {
             return None;
         }
-        if let Some(setting) = name.strip_prefix("setting.") {
-            return Some(self.config.settings.get(setting)?.0.clone());
+        if name.starts_with("setting.") {
+            return self.config.setting(name);
         }
 
         // Nothing can listen at port 0, so a program that dials another service reaches nobody.
