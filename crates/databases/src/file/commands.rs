@@ -70,6 +70,14 @@ struct Changed {
     flags: Vec<String>,
 }
 
+/// Returns a tool that runs on a node.
+pub(super) fn tool_on(node: NodeId, name: &str) -> Tool {
+    Tool {
+        name: name.into(),
+        node: Some(node),
+    }
+}
+
 impl Commands {
     /// Finds the user and the folder that the nodes need.
     ///
@@ -630,10 +638,7 @@ impl Commands {
         let name = self.host_name(node);
         debug!("{node} command: {}", debug_log::command_line(&filled));
 
-        let tool = Tool {
-            name: "a setup command".into(),
-            node: Some(node),
-        };
+        let tool = tool_on(node, "a setup command");
         let mut output = Output::new(self.addresses.tools(), tool);
         let problem = match isolation::as_host(name.as_deref(), || output.wait_for(filled)) {
             Ok(status) if status.success() => {

@@ -11,13 +11,13 @@ use sandbox::container::Entry;
 use sandbox::process::{Surroundings, last_lines};
 use tracing::debug;
 
-use super::commands::Commands;
+use super::commands::{Commands, tool_on};
 use super::in_node::{Endpoint, maintenance};
 use super::template;
 use crate::http::http_from;
 use cluster::deployment::BoxFuture;
 use cluster::deployment::actions::{Actions, Call, Operator, Scope};
-use cluster::tools::{End, Output, Printed, Tool};
+use cluster::tools::{End, Output, Printed};
 use console::terminal::without_controls;
 use records::node::NodeId;
 
@@ -86,10 +86,7 @@ impl Commands {
         host: Surroundings,
         within: Duration,
     ) -> impl Future<Output = (End, Printed)> + use<> {
-        let tool = Tool {
-            name: name.into(),
-            node: Some(node),
-        };
+        let tool = tool_on(node, name);
         let host = Surroundings {
             gate: self.addresses.gate_for_tool(&command),
             ..host
@@ -166,10 +163,7 @@ impl Commands {
             .headers
             .filled(|text| self.fill_in_scope(text, scope))?;
 
-        let tool = Tool {
-            name: name.into(),
-            node: Some(scope.node),
-        };
+        let tool = tool_on(scope.node, name);
         let output = Output::new(self.addresses.tools(), tool);
         Ok((
             line.clone(),

@@ -9,9 +9,9 @@ use sandbox::process::Process;
 use serde::Deserialize;
 
 use super::check::{self, Mistake, mistake};
-use super::commands::Commands;
+use super::commands::{Commands, tool_on};
 use super::config::Config;
-use cluster::tools::{Output, Tool};
+use cluster::tools::Output;
 use console::time::Time;
 use records::node::NodeId;
 use records::run::old_data::DataSet;
@@ -53,10 +53,7 @@ impl PreloadTable {
         data: DataSet,
     ) -> Result<(), String> {
         let cannot = |error: io::Error| format!("preload.command: {error}");
-        let tool = Tool {
-            name: "preload.command".into(),
-            node: Some(node),
-        };
+        let tool = tool_on(node, "preload.command");
         let mut output = Output::with_pipe(commands.addresses.tools(), tool).map_err(cannot)?;
 
         let mut command = commands.tool(&self.command[0], &self.command[1..], node, Entry::Join);

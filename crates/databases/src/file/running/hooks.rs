@@ -10,9 +10,10 @@ use sandbox::container::Container;
 
 use super::Cluster;
 use super::order::LOOK;
+use crate::file::commands::tool_on;
 use crate::file::image_fields::Hook;
 use cluster::nodes::guests::Guest;
-use cluster::tools::{Output, Tool};
+use cluster::tools::Output;
 use records::node::NodeId;
 
 /// Starts of one node.
@@ -120,10 +121,7 @@ impl Cluster {
         let began = Instant::now();
 
         // Its daemons may print for the whole run, so its log is searched with those of its node.
-        let tool = Tool {
-            name: "a post_start hook".into(),
-            node: Some(node),
-        };
+        let tool = tool_on(node, "a post_start hook");
         let mut output = Output::new(self.commands.addresses.tools(), tool);
 
         let exit = loop {
