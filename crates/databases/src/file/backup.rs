@@ -208,16 +208,8 @@ impl File {
     /// Describes a program of the table that does not exist.
     pub(super) fn missing_for_backups(&self) -> Option<String> {
         let table = self.config.backup.as_ref()?;
-        let is_on_host = self
-            .config
-            .service_or_led(table.service.as_deref())
-            .image
-            .is_none();
-
-        table.commands().into_iter().find_map(|(field, words)| {
-            let program = words.first()?;
-            let is_missing = is_on_host && !program.contains('{') && self.find(program).is_none();
-            is_missing.then(|| self.lacks(field, program).message)
-        })
+        let service = self.config.service_or_led(table.service.as_deref());
+        let mut commands = table.commands().into_iter();
+        commands.find_map(|(field, words)| self.missing_program(field, service, words))
     }
 }

@@ -277,6 +277,14 @@ impl File {
         Error::new(exit::MISSING, text)
     }
 
+    /// Returns the problem if a command of a service without an image names a program that does not exist.
+    fn missing_program(&self, field: &str, service: &Node, words: &[String]) -> Option<String> {
+        let program = words.first()?;
+        let is_missing =
+            service.image.is_none() && !program.contains('{') && self.find(program).is_none();
+        is_missing.then(|| self.lacks(field, program).message)
+    }
+
     fn note_binary(&self, binary: Option<&Path>) {
         if let Some(binary) = binary.and_then(|binary| std::path::absolute(binary).ok()) {
             let _ = self.binary.set(binary);
@@ -509,16 +517,10 @@ impl Database for Described {
         let of_client = || Some(self.file.hello().err()?.message.clone());
         let of_actions = || {
             self.file.config.actions.iter().find_map(|(name, action)| {
-                let program = action.command.as_ref()?.first()?;
                 let service = self.file.config.service_or_led(action.service.as_deref());
-                let is_missing = service.image.is_none()
-                    && !program.contains('{')
-                    && self.file.find(program).is_none();
-                is_missing.then(|| {
-                    self.file
-                        .lacks(&format!("actions.{name}.command"), program)
-                        .message
-                })
+                let field = format!("actions.{name}.command");
+                self.file
+                    .missing_program(&field, service, action.command.as_ref()?)
             })
         };
         self.missing_server()
