@@ -152,11 +152,7 @@ impl File {
             return Ok(None);
         };
         let service = self.config.service_or_led(table.service.as_deref());
-        let is_tested = self
-            .config
-            .under_test()
-            .any(|tested| tested.name == service.name);
-        let named = binary.filter(|_| is_tested);
+        let named = binary.filter(|_| self.config.is_under_test(service));
 
         // A missing server has its own message.
         let server = named

@@ -97,6 +97,11 @@ impl Config {
         self.under_test().next().unwrap_or(&self.services[0])
     }
 
+    /// Returns true if a service is among those under test.
+    pub fn is_under_test(&self, service: &Node) -> bool {
+        self.under_test().any(|tested| tested.name == service.name)
+    }
+
     /// Describes the services for the rest of the harness.
     pub fn layout(&self) -> Layout {
         let described = self.services.iter().map(|one| layout::Service {
@@ -111,7 +116,7 @@ impl Config {
             has_image: one.image.is_some(),
             has_clients: self.has_clients(one),
             has_leader: one.group() == self.service_or_led(None).group(),
-            is_tested: self.under_test().any(|tested| tested.name == one.name)
+            is_tested: self.is_under_test(one)
                 && one.program_name() == self.tested().program_name(),
             programs: one.programs.keys().cloned().collect(),
             client_port: one.client_port.map(NonZeroU16::get),

@@ -31,9 +31,7 @@ impl<'a> ScratchNode<'a> {
     ) -> Result<ScratchNode<'a>, Error> {
         let service = &config.services[0];
         let name = service.program_name();
-        let is_tested = config
-            .under_test()
-            .any(|tested| tested.name == service.name);
+        let is_tested = config.is_under_test(service);
         let chosen = file.binary.get().filter(|_| is_tested).cloned();
         let binary = chosen
             .or_else(|| file.find(name))
