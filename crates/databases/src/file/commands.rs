@@ -179,9 +179,7 @@ impl Commands {
     /// Returns the TCP ports that the image or the Compose file of a node names. It need not listen at any of them.
     pub fn exposed_ports(&self, node: NodeId) -> Vec<u16> {
         let composed = self.config.composed(self.described(node));
-        let mut ports = composed
-            .map(|service| service.ports.clone())
-            .unwrap_or_default();
+        let mut ports = composed.map_or_default(|service| service.ports.clone());
         ports.extend(
             self.image(node)
                 .iter()

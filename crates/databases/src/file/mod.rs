@@ -212,9 +212,7 @@ pub fn files_of_crash_command(system: &str) -> BTreeSet<PathBuf> {
     let config = CrashCommand::of_system(system)
         .and_then(|command| crash::translate(&command.revealed()).ok());
     let translation = config.and_then(|config| config.crash);
-    translation
-        .map(|translation| translation.files)
-        .unwrap_or_default()
+    translation.map_or_default(|translation| translation.files)
 }
 
 impl Described {
@@ -393,7 +391,8 @@ fn ask_verbs(
             .enable_all()
             .build()
             .map_err(|error| cannot(error.to_string()))?;
-        runtime.block_on(program::hello(start))
+        let running = runtime.block_on(start.run())?;
+        Ok(Hello::clone(&running.hello))
     });
     asking
         .join()

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use workloads::{Op, Reply};
 
-use super::child::{GREETING, NoGreeting, Running, Silence, Start};
+use super::child::{GREETING, Running, Silence, Start};
 use super::in_node::Caller;
 use super::linked::LinkedDriver;
 use super::remarks::Remarks;
@@ -68,17 +68,6 @@ impl Drop for OwnProcess {
             task.abort();
         }
     }
-}
-
-/// Starts a program only to learn its verbs.
-///
-/// # Errors
-/// The program does not greet as the protocol demands. The text has its last errors.
-pub async fn hello(start: Start) -> Result<Hello, NoGreeting> {
-    start
-        .run()
-        .await
-        .map(|running| Hello::clone(&running.hello))
 }
 
 fn begin(start: &Arc<Start>) -> Process {

@@ -150,9 +150,7 @@ impl Cluster {
             return Err(Unfinished::NoContainer);
         }
         let last_line = guest.tree.kill().ok().and_then(|exit| exit.last_line);
-        let output = last_line
-            .map(|line| format!(" ({line})"))
-            .unwrap_or_default();
+        let output = last_line.map_or_default(|line| format!(" ({line})"));
         Err(Unfinished::Failed(exit.status_only() + &output))
     }
 
