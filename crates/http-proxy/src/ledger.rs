@@ -8,6 +8,7 @@ use hyper::http::request::Parts;
 use sandbox::util::sync::lock;
 pub use sandbox_types::http::{AROUND, Exchange};
 
+use crate::Proxy;
 use crate::connection::Ends;
 use crate::kinds::{Kind, Learned};
 use crate::trap::{Request, Trap};
@@ -89,41 +90,8 @@ impl Ledger {
         }
     }
 
-    pub(crate) fn arm(&self, owner: u64, trap: Trap) -> Arc<Trap> {
-        let trap = Arc::new(trap);
-        lock(&self.state).traps.insert(owner, trap.clone());
-        trap
-    }
-
-    pub(crate) fn trap(&self, owner: u64) -> Option<Arc<Trap>> {
-        lock(&self.state).traps.get(&owner).cloned()
-    }
-
-    pub(crate) fn remove(&self, owner: u64) {
-        let mut state = lock(&self.state);
-        if let Some(trap) = state.traps.remove(&owner) {
-            trap.release();
-        }
-        if state.traps.is_empty() {
-            state.spared.clear();
-        }
-    }
-
     pub(crate) fn count(&self, server: u16, change: impl FnOnce(&mut Traffic)) {
         change(lock(&self.state).traffic.entry(server).or_default());
-    }
-
-    pub(crate) fn traffic(&self, servers: &[u16]) -> Traffic {
-        let state = lock(&self.state);
-        let each = servers
-            .iter()
-            .filter_map(|server| state.traffic.get(server));
-        each.fold(Traffic::default(), |sum, more| Traffic {
-            requests: sum.requests + more.requests,
-            tls: sum.tls + more.tls,
-            http2: sum.http2 + more.http2,
-            other: sum.other + more.other,
-        })
     }
 
     /// Sorts a new request into its kind, and offers it to the traps.
@@ -231,6 +199,45 @@ impl Ledger {
 
     fn now_ns(&self) -> u64 {
         u64::try_from(self.began.elapsed().as_nanos()).unwrap_or(u64::MAX)
+    }
+}
+
+impl Proxy {
+    /// Sets the trap of an owner, such as an injected fault.
+    pub fn arm(&self, owner: u64, trap: Trap) -> Arc<Trap> {
+        let trap = Arc::new(trap);
+        lock(&self.ledger.state).traps.insert(owner, trap.clone());
+        trap
+    }
+
+    /// Returns the trap of an owner.
+    pub fn trap(&self, owner: u64) -> Option<Arc<Trap>> {
+        lock(&self.ledger.state).traps.get(&owner).cloned()
+    }
+
+    /// Removes the trap of an owner, and releases its request.
+    pub fn remove(&self, owner: u64) {
+        let mut state = lock(&self.ledger.state);
+        if let Some(trap) = state.traps.remove(&owner) {
+            trap.release();
+        }
+        if state.traps.is_empty() {
+            state.spared.clear();
+        }
+    }
+
+    /// Returns what callers have sent to these servers so far.
+    pub fn traffic(&self, servers: &[u16]) -> Traffic {
+        let state = lock(&self.ledger.state);
+        let each = servers
+            .iter()
+            .filter_map(|server| state.traffic.get(server));
+        each.fold(Traffic::default(), |sum, more| Traffic {
+            requests: sum.requests + more.requests,
+            tls: sum.tls + more.tls,
+            http2: sum.http2 + more.http2,
+            other: sum.other + more.other,
+        })
     }
 }
 

@@ -120,24 +120,4 @@ impl Proxy {
         lock(&self.threads).push(stop);
         started.recv().map_err(io::Error::other)?
     }
-
-    /// Sets the trap of an owner, such as an injected fault.
-    pub fn arm(&self, owner: u64, trap: Trap) -> Arc<Trap> {
-        self.ledger.arm(owner, trap)
-    }
-
-    /// Returns the trap of an owner.
-    pub fn trap(&self, owner: u64) -> Option<Arc<Trap>> {
-        self.ledger.trap(owner)
-    }
-
-    /// Removes the trap of an owner, and releases its request.
-    pub fn remove(&self, owner: u64) {
-        self.ledger.remove(owner);
-    }
-
-    /// Returns what callers have sent to these servers so far.
-    pub fn traffic(&self, servers: &[u16]) -> Traffic {
-        self.ledger.traffic(servers)
-    }
 }
