@@ -37,14 +37,6 @@ pub(crate) enum Wrong {
 }
 
 impl Wrong {
-    const ALL: [Wrong; 5] = [
-        Wrong::Lost,
-        Wrong::Resurrected,
-        Wrong::Duplicated,
-        Wrong::Invented,
-        Wrong::Stale,
-    ];
-
     fn kind(self) -> AnomalyKind {
         match self {
             Wrong::Lost => AnomalyKind::LostElement,
@@ -262,16 +254,10 @@ impl Checker for Elements {
         proofs.sort_by_key(|(proof, _)| (proof.wrong, proof.read));
         invisible.sort_unstable();
         let ms = |ns: Option<&u64>| ns.map(|ns| *ns as f64 / 1e6);
-        let count = |wrong| {
-            proofs
-                .iter()
-                .filter(|(proof, _)| proof.wrong == wrong)
-                .count()
-        };
-        let counts: BTreeMap<&str, usize> = (Wrong::ALL.into_iter())
-            .map(|wrong| (wrong.kind().name(), count(wrong)))
-            .filter(|(_, count)| *count > 0)
-            .collect();
+        let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
+        for (proof, _) in &proofs {
+            *counts.entry(proof.wrong.kind().name()).or_default() += 1;
+        }
         let last = ms(invisible.last()).unwrap_or(0.0);
         let (valid, summary) = match (counts.is_empty(), acknowledged, reads) {
             (false, ..) => {
@@ -454,6 +440,13 @@ mod tests {
             assert_eq!(found, defined(&story, promise));
             all.extend(found.into_iter().map(|(wrong, _)| wrong));
         }
-        assert_eq!(all, Wrong::ALL.into(), "every mistake must occur");
+        let expected = [
+            Wrong::Lost,
+            Wrong::Resurrected,
+            Wrong::Duplicated,
+            Wrong::Invented,
+            Wrong::Stale,
+        ];
+        assert_eq!(all, expected.into(), "every mistake must occur");
     }
 }
