@@ -15,7 +15,7 @@ use rand::seq::SliceRandom as _;
 use serde_json::{Value, json};
 use smol_str::SmolStr;
 
-use crate::allowances::{Allowances, When};
+use crate::allowances::Allowances;
 use crate::generator::{Context, Generator, Next, Open, Request};
 use crate::lane::Lane;
 use crate::native_lock::NativeLock;
@@ -372,14 +372,7 @@ impl Checker for Each {
                     true => String::new(),
                     false => format!(" Too little was done for {}.", silent.join(", ")),
                 };
-                let are_excused = [self.allowances.stale_reads, self.allowances.lost_writes]
-                    != [When::Never; 2]
-                    || !self.allowances.reads.is_linearizable();
-                let apart = if are_excused {
-                    "apart from what the promises allow, "
-                } else {
-                    ""
-                };
+                let apart = self.allowances.reservation();
                 format!(
                     "Valid: {apart}all parts are valid ({}).{few}",
                     names.join(", ")

@@ -40,9 +40,7 @@ pub(crate) fn lenient(
     workload: &(impl Workload + ?Sized),
     allowances: &Allowances,
 ) -> Vec<Box<dyn Checker>> {
-    if [allowances.lost_writes, allowances.stale_reads] == [When::Never; 2]
-        && allowances.reads.is_linearizable()
-    {
+    if allowances.are_strict() {
         return strict;
     }
     // Clients that build a queue from registers go on behind a lost slot. That is no queue any more, but the database

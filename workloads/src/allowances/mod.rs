@@ -116,6 +116,20 @@ pub struct Allowances {
 }
 
 impl Allowances {
+    /// Returns true if the promises allow no lost write, no stale read, and only linearizable reads.
+    pub(crate) fn are_strict(&self) -> bool {
+        [self.lost_writes, self.stale_reads] == [When::Never; 2] && self.reads.is_linearizable()
+    }
+
+    /// Returns the words with which a valid summary names the allowances. They are empty for strict promises.
+    pub(crate) fn reservation(&self) -> &'static str {
+        if self.are_strict() {
+            ""
+        } else {
+            "apart from what the promises allow, "
+        }
+    }
+
     /// Returns true if `when` allows an anomaly of an operation that ran in this period.
     pub fn allows(&self, when: When, period_ns: RangeInclusive<u64>) -> bool {
         match when {

@@ -207,11 +207,7 @@ impl Checker for ScanCheck {
             return undecided(NAME, "no scan found a key");
         }
 
-        let apart = if self.demands_fresh_reads() && self.allowances.reads.is_linearizable() {
-            ""
-        } else {
-            "apart from what the promises allow, "
-        };
+        let apart = self.allowances.reservation();
         let view = if self.demands_snapshots() {
             "each saw one moment"
         } else {
