@@ -138,6 +138,8 @@ impl Config {
 }
 
 /// One service: how its nodes start. All texts may have placeholders.
+///
+/// The derived `Default` only fills the omitted fields that name no default of their own.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Node {
