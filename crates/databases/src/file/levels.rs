@@ -9,6 +9,7 @@ use super::check::Mistake;
 use super::config::Client;
 use crate::isolation::{Isolation, Terms};
 use console::closest::no_such;
+use stdx::word::Word as _;
 
 /// Isolation level that `--isolation` can name.
 #[derive(Clone, Debug, Deserialize)]
@@ -35,7 +36,7 @@ impl Client {
     /// The file does not have this level. The text names those that it has.
     pub fn terms(&self, level: Option<Isolation>) -> Result<Terms, String> {
         let (name, found) = match level {
-            Some(level) => (level.name(), self.isolation.get_key_value(level.name())),
+            Some(level) => (level.word(), self.isolation.get_key_value(level.word())),
             None => match self.isolation.iter().find(|(_, level)| level.default) {
                 Some(found) => ("", Some(found)),
                 None => return Ok(Terms::default()),
@@ -89,8 +90,8 @@ pub fn check(client: &Client) -> Result<(), Mistake> {
     for (name, level) in levels {
         let field = format!("client.isolation.{name}");
         if Isolation::named(name).is_none() {
-            let known = Isolation::NAMED.map(Isolation::name);
-            return Err(mistake(field, no_such("isolation level", name, &known)));
+            let known = Isolation::WORDS;
+            return Err(mistake(field, no_such("isolation level", name, known)));
         }
         if let Err(problem) = level.promise.parse::<Model>() {
             return Err(mistake(field + ".promise", problem));

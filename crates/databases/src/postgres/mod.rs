@@ -53,6 +53,7 @@ use records::plan::replication::Replication;
 use records::run::observation::NodeStatus;
 use records::run::run_end::AppliedLog;
 use stdx::sync::lock;
+use stdx::word::Word as _;
 
 /// Time limit for a status query. After that the node counts as silent.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(300);

@@ -13,6 +13,7 @@ use databases::isolation::Isolation;
 use records::plan::Contract;
 use records::plan::client_load::ClientLoad;
 use records::run::old_data::{self, Preload};
+use stdx::word::Word as _;
 
 /// Usual size of the values of old keys, in bytes.
 const OLD_VALUE_SIZE: usize = 100;
@@ -93,7 +94,7 @@ fn model(text: &str) -> Result<Model, String> {
 pub fn choose_level(args: &mut LoadArgs, workload: &str, system: &dyn Database) {
     let level = Isolation::Serializable;
     if workload == workloads::bank::NAME && system.isolation(Some(level), false).is_ok() {
-        args.isolation.get_or_insert_with(|| level.name().into());
+        args.isolation.get_or_insert_with(|| level.word().into());
     }
 }
 
@@ -180,14 +181,14 @@ pub fn set_isolation(
     let nodes = [("primary", false), ("any", true)];
     contract.reads_anywhere |= plan::named("--read-from", &run.read_from, &nodes)?;
 
-    let levels = Isolation::NAMED.map(|level| (level.name(), level));
+    let levels = Vec::from_iter(Isolation::ALL.iter().map(|level| (level.word(), *level)));
     let level = args.isolation.as_ref().or(contract.isolation.as_ref());
     let level = level.map(|level| plan::named("isolation level", level, &levels));
     let terms = system
         .isolation(level.transpose()?, contract.reads_anywhere)
         .map_err(|problem| Error::new(exit::UNAVAILABLE, problem))?;
 
-    contract.isolation = terms.level.map(|level| level.name().into());
+    contract.isolation = terms.level.map(|level| level.word().into());
     contract.documented_model = terms.promise.map(String::from);
     if let Some(model) = args.consistency_model {
         contract.consistency_model = Some(model.name().into());
