@@ -16,13 +16,14 @@ use std::time::UNIX_EPOCH;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use protocol::{Answer, Failure, Greeting, Request};
+use protocol::padding::pad;
+use protocol::{Answer, Failure, Greeting, Lease, Request};
 use reqwest::{Method, Url};
 use serde_json::{Value, json};
 
 use crate::http::{Http, Outcome, strange};
 use crate::store::{
-    Act, Bounds, Change, Compare, Got, Lease, Leased, Pair, Ran, Store, Transaction, items,
+    Act, Bounds, Change, Compare, Got, Leased, Pair, Ran, Store, Transaction, items,
 };
 
 /// Errors that etcd returns only before it proposes a request to the cluster.
@@ -158,12 +159,12 @@ fn changes(lines: &str) -> Outcome<Vec<Change>> {
     Ok(changes)
 }
 
-fn leased(asked: &Lease<'_>, body: &Value) -> Option<Leased> {
+fn leased(asked: &Lease, body: &Value) -> Option<Leased> {
     // The reply to a renewal is the first message of a stream.
     let body = body.get("result").unwrap_or(body);
     // Only a member that executed the request names itself.
     body["header"]["member_id"].as_str()?;
-    if matches!(asked, Lease::Put { .. } | Lease::Revoke(_)) {
+    if matches!(asked, Lease::Put { .. } | Lease::Revoke { .. }) {
         return Some(Leased::Done);
     }
     let lease = body["ID"].as_str()?.into();
@@ -318,19 +319,20 @@ impl Store for Etcd {
         changes(&http.lines(Method::POST, "/v3/watch", &request).await?)
     }
 
-    async fn lease(&mut self, http: &mut Http, asked: &Lease<'_>) -> Outcome<Leased> {
+    async fn lease(&mut self, http: &mut Http, key: &str, asked: &Lease) -> Outcome<Leased> {
         let (path, body) = match asked {
             // etcd counts in seconds, and grants more if its election timeout needs that.
             Lease::Grant { ttl_ms } => (
                 "lease/grant",
                 json!({ "TTL": ttl_ms.div_ceil(1000).to_string() }),
             ),
-            Lease::Put { lease, key, value } => (
-                "kv/put",
-                json!({ "key": code(key), "value": code(value), "lease": lease }),
-            ),
-            Lease::KeepAlive(lease) => ("lease/keepalive", json!({ "ID": lease })),
-            Lease::Revoke(lease) => ("lease/revoke", json!({ "ID": lease })),
+            Lease::Put { lease, value } => {
+                let value = code(pad(key, *value, http.greeting.value_size));
+                let body = json!({ "key": code(key), "value": value, "lease": lease });
+                ("kv/put", body)
+            }
+            Lease::KeepAlive { lease } => ("lease/keepalive", json!({ "ID": lease })),
+            Lease::Revoke { lease } => ("lease/revoke", json!({ "ID": lease })),
         };
         match post(http, path, body).await {
             Ok(body) => leased(asked, &body).ok_or_else(|| strange(&body)),
@@ -481,7 +483,8 @@ mod tests {
         let seen = vec![(5, "k1".into(), Some("41".into())), (6, "k1".into(), None)];
         assert_eq!(changes(lines), Ok(seen));
         assert!(changes(r#"{"result":{"canceled":true,"compact_revision":"9"}}"#).is_err());
-        let renewed = |body: Value| leased(&Lease::KeepAlive("7"), &json!({ "result": body }));
+        let renewal = Lease::KeepAlive { lease: "7".into() };
+        let renewed = |body: Value| leased(&renewal, &json!({ "result": body }));
         let header = json!({ "member_id": "3" });
         let lives = renewed(json!({ "header": header, "ID": "7", "TTL": "2" }));
         assert_eq!(lives, Some(Leased::For("7".into(), 2000)));

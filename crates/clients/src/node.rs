@@ -9,14 +9,13 @@
 
 mod session;
 
-use protocol::{Failure, Greeting, Request};
+use protocol::padding::pad;
+use protocol::{Failure, Greeting, Lease, Request};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::http::{Http, Outcome, strange};
-use crate::store::{
-    Act, Change, Compare, Got, Lease, Leased, Ran, Store, Transaction, VERBS, items,
-};
+use crate::store::{Act, Change, Compare, Got, Leased, Ran, Store, Transaction, VERBS, items};
 use session::Session;
 
 /// Client's side of the built-in store. By default it sends each request once, and nodes may forward it.
@@ -209,20 +208,21 @@ impl Store for Node {
         Ok(changes)
     }
 
-    async fn lease(&mut self, http: &mut Http, asked: &Lease<'_>) -> Outcome<Leased> {
+    async fn lease(&mut self, http: &mut Http, key: &str, asked: &Lease) -> Outcome<Leased> {
         let (method, path, body) = match asked {
             Lease::Grant { ttl_ms } => (Method::POST, "lease".into(), json!({ "ttl_ms": ttl_ms })),
-            Lease::Put { lease, key, value } => {
+            Lease::Put { lease, value } => {
+                let value = pad(key, *value, http.greeting.value_size);
                 // No node names a lease 0, so it refuses a name that is no number.
                 let body = json!({ "value": value, "lease": lease.parse::<u64>().unwrap_or(0) });
                 (Method::PUT, format!("kv/{key}"), body)
             }
-            Lease::KeepAlive(lease) => (
+            Lease::KeepAlive { lease } => (
                 Method::POST,
                 format!("lease/{lease}/keep-alive"),
                 Value::Null,
             ),
-            Lease::Revoke(lease) => (Method::DELETE, format!("lease/{lease}"), Value::Null),
+            Lease::Revoke { lease } => (Method::DELETE, format!("lease/{lease}"), Value::Null),
         };
         let body = match self.write(http, method, &path, body).await {
             Err(Failure::NotDone(code)) if code == "no-lease" => return Ok(Leased::Missing),

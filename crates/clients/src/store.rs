@@ -2,7 +2,7 @@
 //!
 //! Revisions count as in the protocol: an empty store has revision 1.
 
-use protocol::{Answer, Failure, Greeting, Request};
+use protocol::{Answer, Failure, Greeting, Lease, Request};
 use serde_json::Value;
 
 use crate::http::{Http, Outcome};
@@ -82,20 +82,6 @@ impl Transaction {
     }
 }
 
-/// Operation on a lease.
-pub enum Lease<'a> {
-    Grant {
-        ttl_ms: u64,
-    },
-    Put {
-        lease: &'a str,
-        key: &'a str,
-        value: String,
-    },
-    KeepAlive(&'a str),
-    Revoke(&'a str),
-}
-
 /// Reply to an operation on a lease.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Leased {
@@ -141,7 +127,8 @@ pub trait Store: Sized {
         Err(Failure::unsupported())
     }
     async fn watch(&mut self, http: &mut Http, prefix: &str, from: u64) -> Outcome<Vec<Change>>;
-    async fn lease(&mut self, http: &mut Http, asked: &Lease<'_>) -> Outcome<Leased>;
+    /// Only a put uses the key.
+    async fn lease(&mut self, http: &mut Http, key: &str, asked: &Lease) -> Outcome<Leased>;
     /// Executes `acquire`, `renew` or `release`.
     async fn lock(&mut self, _: &mut Http, _: &Request) -> Outcome<Answer> {
         Err(Failure::unsupported())

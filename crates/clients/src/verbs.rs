@@ -10,7 +10,7 @@ use crate::Client;
 use crate::decoder::Decoder;
 use crate::http::{Http, Outcome};
 use crate::scans;
-use crate::store::{Act, Compare, Got, Lease, Leased, Store, Transaction};
+use crate::store::{Act, Compare, Got, Leased, Store, Transaction};
 
 impl<S: Store> Client<S> {
     pub(crate) async fn execute(&mut self, request: &Request) -> Outcome<Answer> {
@@ -89,24 +89,11 @@ impl<S: Store> Client<S> {
                 let changes = changes.map(|(at, key, value)| (at, key.clone(), read(&key, value)));
                 Answer::Fields(json!({ "changes": changes.collect::<Vec<_>>() }))
             }
-            Request::Lease { key, act } => {
-                let act = match act {
-                    protocol::Lease::Grant { ttl_ms } => Lease::Grant { ttl_ms: *ttl_ms },
-                    protocol::Lease::Put { lease, value } => {
-                        let value = pad(key, *value, size);
-                        Lease::Put { lease, key, value }
-                    }
-                    protocol::Lease::KeepAlive { lease } => Lease::KeepAlive(lease),
-                    protocol::Lease::Revoke { lease } => Lease::Revoke(lease),
-                };
-                match store.lease(http, &act).await? {
-                    Leased::For(lease, ms) => {
-                        Answer::Fields(json!({ "lease": lease, "ttl_ms": ms }))
-                    }
-                    Leased::Done => Answer::Done,
-                    Leased::Missing => Answer::NoLease,
-                }
-            }
+            Request::Lease { key, act } => match store.lease(http, key, act).await? {
+                Leased::For(lease, ms) => Answer::Fields(json!({ "lease": lease, "ttl_ms": ms })),
+                Leased::Done => Answer::Done,
+                Leased::Missing => Answer::NoLease,
+            },
             Request::Status => Answer::Fields(store.status(http).await?),
             Request::Members => Answer::Fields(store.members(http).await?),
             other => store.lock(http, other).await?,

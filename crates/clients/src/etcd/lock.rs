@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use protocol::{Answer, Failure};
+use protocol::{Answer, Failure, Lease};
 use serde_json::{Value, json};
 
 use super::{Etcd, code, post, revision};
 use crate::http::{Http, Outcome};
-use crate::store::{Lease, Leased, Store as _};
+use crate::store::{Leased, Store as _};
 
 /// Time that a client waits for a lock. etcd has no request that only tries.
 const WAITS: Duration = Duration::from_millis(200);
@@ -29,7 +29,7 @@ impl Etcd {
         holder: i64,
         ttl_ms: u64,
     ) -> Outcome<Answer> {
-        let lease = match self.lease(http, &Lease::Grant { ttl_ms }).await {
+        let lease = match self.lease(http, key, &Lease::Grant { ttl_ms }).await {
             Ok(Leased::For(lease, _)) => lease,
             _ => return Err(Failure::NotDone("no lease was granted".into())),
         };
@@ -37,7 +37,7 @@ impl Etcd {
         let locking = post(http, "lock/lock", json!({ "name": name, "lease": lease }));
         let Ok(reply) = tokio::time::timeout(WAITS, locking).await else {
             // Without its lease the request cannot get the lock later.
-            self.lease(http, &Lease::Revoke(&lease)).await?;
+            self.lease(http, key, &Lease::Revoke { lease }).await?;
             return Ok(Answer::Mismatch(None));
         };
         let reply = reply?;
@@ -56,13 +56,13 @@ impl Etcd {
         let held = self.held.clone().filter(|held| held.holder == holder);
         let held = held.ok_or_else(|| Failure::NotDone("the client has no such lock".into()))?;
         let act = match renews {
-            true => Lease::KeepAlive(&held.lease),
+            true => Lease::KeepAlive { lease: held.lease },
             false => {
                 post(http, "lock/unlock", json!({ "key": held.key })).await?;
-                Lease::Revoke(&held.lease)
+                Lease::Revoke { lease: held.lease }
             }
         };
-        Ok(match self.lease(http, &act).await? {
+        Ok(match self.lease(http, "", &act).await? {
             Leased::Missing => Answer::Mismatch(None),
             _ => Answer::Done,
         })
