@@ -239,6 +239,13 @@ impl Shared {
     fn reign(&self) -> Option<Reign> {
         *lock(&self.open)
     }
+
+    /// Opens a session of a worker.
+    async fn connect(&self, node: NodeId) -> Result<Session, Error> {
+        let address = self.addresses.client_address(node);
+        let opened = Session::open_from(self.addresses.workers(), address, CONNECT_TIMEOUT).await;
+        opened.map_err(after)
+    }
 }
 
 struct Cluster {
@@ -399,13 +406,7 @@ impl Connection {
             (false, None) => return Err(none("no primary is open to clients")),
         };
         self.asked = Some(node);
-        let (address, own) = (
-            self.shared.addresses.client_address(node),
-            self.shared.addresses.workers(),
-        );
-        let mut session = Session::open_from(own, address, CONNECT_TIMEOUT)
-            .await
-            .map_err(after)?;
+        let mut session = self.shared.connect(node).await?;
         if quiet {
             return Ok((node, session));
         }
@@ -444,10 +445,7 @@ impl Connection {
         if let Some(open) = self.reader.take() {
             return Ok(open);
         }
-        let addresses = &self.shared.addresses;
-        let (address, own) = (addresses.client_address(self.home), addresses.workers());
-        let opened = Session::open_from(own, address, CONNECT_TIMEOUT).await;
-        opened.map_err(after)
+        self.shared.connect(self.home).await
     }
 }
 
