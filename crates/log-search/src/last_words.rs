@@ -91,14 +91,8 @@ pub(super) fn find(
 }
 
 fn last_report(log: Log<'_>, span: Span, reach: Reach) -> Option<Report> {
-    let mut reader = Lines::open(log.path, span.end).ok()?;
-    reader
-        .go_to(
-            span.end
-                .saturating_sub(TAIL.min(reach.bytes()))
-                .max(span.begin),
-        )
-        .ok()?;
+    let begin = span.end.saturating_sub(TAIL.min(reach.bytes()));
+    let mut reader = Lines::between(log.path, begin.max(span.begin), span.end)?;
     let next = || {
         reader
             .next()
@@ -235,8 +229,7 @@ pub(super) fn after_survivable(log: Log<'_>, span: Span, line: &LogLine) -> Opti
     if !is_survivable(line) {
         return None;
     }
-    let mut lines = Lines::open(log.path, span.end).ok()?;
-    lines.go_to(line.offset).ok()?;
+    let mut lines = Lines::between(log.path, line.offset, span.end)?;
     lines.next()?;
 
     let mut begin = None;
@@ -275,8 +268,7 @@ pub(super) fn first_panic(log: Log<'_>, span: Span, line: &LogLine) -> Option<u6
     if !CONSEQUENCE.is_match(line.text.as_bytes()) {
         return None;
     }
-    let mut lines = Lines::open(log.path, line.offset).ok()?;
-    lines.go_to(span.begin).ok()?;
+    let mut lines = Lines::between(log.path, span.begin, line.offset)?;
 
     // The program may have survived others long before, with their failed joins and closed channels. Only poison lasts.
     let mut first = None;

@@ -256,8 +256,7 @@ fn quote_with_place(
 ) -> Option<(LogLine, Place)> {
     let mut line = quote_at(log, span, reach, offset, sign)?;
 
-    let mut lines = Lines::open(log.path, span.end).ok()?;
-    lines.go_to(offset).ok()?;
+    let mut lines = Lines::between(log.path, offset, span.end)?;
     let most = if sign >= Sign::Complaint {
         place::MOST_LINES
     } else {
@@ -287,13 +286,8 @@ fn quote_with_place(
 
 /// Returns the last lines between two offsets.
 fn tail(log: Log<'_>, begin: u64, end: u64) -> Vec<String> {
-    let read = |mut lines: Lines| {
-        lines.go_to(end.saturating_sub(LONGEST_LINE).max(begin))?;
-        Ok(lines.texts().collect())
-    };
-    Lines::open(log.path, end)
-        .and_then(read)
-        .unwrap_or_default()
+    let begin = end.saturating_sub(LONGEST_LINE).max(begin);
+    Lines::between(log.path, begin, end).map_or_default(|mut lines| lines.texts().collect())
 }
 
 fn read(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Option<Candidates<'_>> {
@@ -326,8 +320,7 @@ fn read(log: Log<'_>, span: Span, question: Question, reach: Reach) -> Option<Ca
 }
 
 fn quote_at(log: Log<'_>, span: Span, reach: Reach, offset: u64, sign: Sign) -> Option<LogLine> {
-    let mut lines = Lines::open(log.path, span.end).ok()?;
-    lines.go_to(offset).ok()?;
+    let mut lines = Lines::between(log.path, offset, span.end)?;
     let (text, message) = quote::at(&mut lines, log.folder)?;
 
     lines.go_to(offset).ok()?;
@@ -377,8 +370,7 @@ pub fn find_line(log: &Path, span: Span, patterns: &[Pattern]) -> Option<u64> {
         return None;
     }
 
-    let mut lines = Lines::open(log, span.end).ok()?;
-    lines.go_to(span.begin).ok()?;
+    let mut lines = Lines::between(log, span.begin, span.end)?;
     while let Some((offset, line)) = lines.next() {
         if patterns.iter().any(|pattern| pattern.is_match(line)) {
             return Some(offset);
@@ -407,6 +399,13 @@ impl Lines {
             line: Vec::new(),
             passed: 0,
         })
+    }
+
+    /// Opens the part of a log between two offsets. `None` if the log cannot be read.
+    fn between(log: &Path, begin: u64, end: u64) -> Option<Lines> {
+        let mut lines = Lines::open(log, end).ok()?;
+        lines.go_to(begin).ok()?;
+        Some(lines)
     }
 
     pub fn offset(&self) -> u64 {
