@@ -415,6 +415,14 @@ impl Found {
 }
 
 impl Transaction {
+    /// Returns a transaction that compares nothing, and so always does these acts.
+    pub(crate) fn unconditional(then: Vec<Act>) -> Transaction {
+        Transaction {
+            then,
+            ..Transaction::default()
+        }
+    }
+
     /// Returns the operations of both lists.
     pub fn acts(&self) -> impl Iterator<Item = &Act> {
         self.then.iter().chain(&self.otherwise)

@@ -47,10 +47,9 @@ impl Workload for Transactions {
 
     fn final_reads(&self, settings: &Load) -> Vec<Request> {
         let gets = Vec::from_iter((0..settings.keys).map(key).map(Act::Get));
-        let reads = gets.chunks(FINAL_TOGETHER).map(|gets| Transaction {
-            then: gets.into(),
-            ..Transaction::default()
-        });
+        let reads = gets
+            .chunks(FINAL_TOGETHER)
+            .map(|gets| Transaction::unconditional(gets.into()));
         at_every_node(reads.map(ConditionalTxn), settings)
     }
 
@@ -138,20 +137,14 @@ impl Mix {
         let gets = |keys: &[SmolStr]| keys.iter().cloned().map(Act::Get).collect();
         let keys = self.some(TOGETHER);
         if self.rng.random_bool(self.reads) {
-            return Transaction {
-                then: gets(&keys),
-                ..Transaction::default()
-            };
+            return Transaction::unconditional(gets(&keys));
         }
         match self.rng.random_range(0..7) {
             0..3 => {
                 let (read, set) = keys.split_at(keys.len().saturating_sub(2));
                 let mut then: Vec<Act> = gets(read);
                 then.extend(set.iter().map(|key| self.put(key)));
-                Transaction {
-                    then,
-                    ..Transaction::default()
-                }
+                Transaction::unconditional(then)
             }
             3..6 => {
                 let conditions = self.rng.random_range(1..=keys.len().min(2));
@@ -169,10 +162,7 @@ impl Mix {
                 // Every second one writes nothing else. The newest revision then belongs to no key.
                 let other = keys.get(1).filter(|_| self.rng.random_bool(0.5)).cloned();
                 then.extend(other.map(|key| self.put(&key)));
-                Transaction {
-                    then,
-                    ..Transaction::default()
-                }
+                Transaction::unconditional(then)
             }
         }
     }
@@ -265,10 +255,7 @@ mod tests {
             keys: 1,
             ..SETTINGS
         });
-        let asked = Transaction {
-            then: vec![Act::Get("k0".into())],
-            ..Transaction::default()
-        };
+        let asked = Transaction::unconditional(vec![Act::Get("k0".into())]);
         mix.open.ask(asked.clone());
         let event = |kind, value| Event::new(0, Process::Client(4), kind, "txn", value);
         mix.update(&event(Kind::Invoke, ConditionalTxn(asked.clone()).value()));
@@ -318,14 +305,9 @@ mod tests {
 
     #[test]
     fn what_was_done_in_halves_is_found() {
-        let write = Transaction {
-            then: vec![Act::Put("k0".into(), 1), Act::Put("k1".into(), 2)],
-            ..Transaction::default()
-        };
-        let read = Transaction {
-            then: vec![Act::Get("k0".into()), Act::Get("k1".into())],
-            ..Transaction::default()
-        };
+        let write =
+            Transaction::unconditional(vec![Act::Put("k0".into(), 1), Act::Put("k1".into(), 2)]);
+        let read = Transaction::unconditional(vec![Act::Get("k0".into()), Act::Get("k1".into())]);
         let judged = |second: Got| {
             let mut events = Vec::new();
             let mut tell = |kind, value| {

@@ -65,10 +65,7 @@ impl Route {
         match self {
             Route::Plain => Op::Read { key },
             Route::ReadWrite => ReadWriteTxn(vec![Step::Read(key)]),
-            Route::Conditional => ConditionalTxn(Transaction {
-                then: vec![Act::Get(key)],
-                ..Transaction::default()
-            }),
+            Route::Conditional => ConditionalTxn(Transaction::unconditional(vec![Act::Get(key)])),
         }
     }
 }

@@ -183,10 +183,7 @@ impl Generator for Clients {
             .watcher(worker)
             .map(|watcher| (watcher.node, watcher.next_revision()));
         let Some((node, from)) = watch else {
-            let op = ConditionalTxn(Transaction {
-                then: self.write(),
-                ..Transaction::default()
-            });
+            let op = ConditionalTxn(Transaction::unconditional(self.write()));
             return Next::invoke(op);
         };
 
