@@ -5,7 +5,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
 use smol_str::{SmolStr, format_smolstr};
 
-use crate::allowances::{self, Allowances, Reads, When};
+use crate::allowances::{self, Allowances, When};
 use crate::draw::{self, Keys};
 use crate::elements::Elements;
 use crate::generator::{Context, Generator, Next, Request, at_every_node};
@@ -68,10 +68,7 @@ impl Workload for Set {
     }
 
     fn checkers_under(&self, terms: &Terms) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Elements {
-            may_be_old: terms.may_be_old,
-            reads: Reads::Linearizable,
-        })]
+        self.checkers_allowing(terms, &Allowances::default())
     }
 
     fn checkers_allowing(&self, terms: &Terms, allowances: &Allowances) -> Vec<Box<dyn Checker>> {
