@@ -272,6 +272,13 @@ pub fn answers(
     probes(observations).filter_map(|(time_ns, node, status)| Some((time_ns, node, status?)))
 }
 
+/// Returns all [starts and ends](Observation::start_or_end) of nodes, in order.
+pub fn starts_and_ends(
+    observations: &[Observation],
+) -> impl DoubleEndedIterator<Item = (u64, &str, bool)> {
+    observations.iter().filter_map(Observation::start_or_end)
+}
+
 /// Returns the power losses in order, each with its time, its node and what it has discarded.
 pub fn power_losses(
     observations: &[Observation],

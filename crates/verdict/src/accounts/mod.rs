@@ -38,7 +38,7 @@ use records::result::account::{
 };
 use records::result::failure::Detection;
 use records::run::host_facts;
-use records::run::observation::Observation;
+use records::run::observation;
 
 pub use run::Run;
 
@@ -185,10 +185,7 @@ fn processes(run: &Run, faults: &[Fault], certain_ns: u64) -> Vec<ProcessChange>
     };
     let names = run.names();
 
-    let all = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end);
+    let all = observation::starts_and_ends(&run.observations);
     let mut changes: Vec<ProcessChange> = all
         .rev()
         .filter(|(at_ns, ..)| (first.from_ns..certain_ns).contains(at_ns))

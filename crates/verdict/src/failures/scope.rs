@@ -336,10 +336,7 @@ fn hung_ns(node: &str, class: Class, run: Records<'_>) -> Option<u64> {
 
 /// Returns the moment at which a node that never answered again should have done so.
 fn silent_ns(node: &str, run: Records<'_>) -> Option<u64> {
-    let changes = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end);
+    let changes = observation::starts_and_ends(run.observations);
     let starts_ns = Vec::from_iter(
         changes
             .filter_map(|(time_ns, changed, is_up)| (is_up && changed == node).then_some(time_ns)),

@@ -8,7 +8,7 @@ use records::faults::sequence::{Role, Step};
 use records::result::account::{Frame, Frames, PlayedSequence};
 use records::result::failure::Detection;
 use records::run::injection::Injection;
-use records::run::observation::Observation;
+use records::run::observation;
 use records::run::steps::{self, StepRecord};
 
 /// Number of the last single faults that get frames. The suspect and all later faults get frames too.
@@ -208,10 +208,7 @@ fn heal_began_ns(run: &Run, fault: &Injection) -> Option<u64> {
     let just_before = healed_ns
         .saturating_sub(AT_ONCE_NS)
         .max(fault.planned_ns[0])..healed_ns;
-    let mut changes = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end);
+    let mut changes = observation::starts_and_ends(&run.observations);
     let start = changes.find(|(at_ns, _, is_up)| *is_up && just_before.contains(at_ns));
     Some(start.map_or(healed_ns, |(at_ns, ..)| at_ns))
 }

@@ -17,7 +17,7 @@ use records::result::failure::Detection;
 use records::result::node_names::NodeNames;
 use records::run::cause::LogLine;
 use records::run::logs::{Log, Source};
-use records::run::observation::Observation;
+use records::run::observation;
 
 /// Bytes of each log that the search reads, around the moments of the detection.
 const BYTES: u64 = 400_000;
@@ -170,10 +170,7 @@ fn most_telling(lines: &[(u64, &str)], detection: &Detection) -> Option<(Severit
 fn last_restart<'a>(run: &'a Run, detection: &Detection) -> Option<(u64, &'a str)> {
     let between = detection.missed.as_ref()?.start_ns..detection.certain_ns.unwrap_or(u64::MAX);
 
-    let changes = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end);
+    let changes = observation::starts_and_ends(&run.observations);
     let mut restarts = changes.filter(|(at_ns, _, is_up)| *is_up && between.contains(at_ns));
     let (at_ns, node, _) = restarts
         .rfind(|(_, node, _)| detection.node_id.as_deref().is_none_or(|own| own == *node))?;

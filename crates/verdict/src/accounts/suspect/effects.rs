@@ -9,7 +9,7 @@ use crate::accounts::suspect::interval::Interval;
 use crate::accounts::{Run, losses};
 use crate::metrics::fault_windows::Window;
 use records::faults::{self, Capability, DamagedFile, Facts, Family};
-use records::run::observation::{Harm, Observation};
+use records::run::observation::{self, Harm, Observation};
 use stdx::word::Word as _;
 
 /// A fault with a measured effect.
@@ -49,11 +49,8 @@ struct Loss<'a> {
 /// Returns those of the faults that had a measured effect.
 pub(super) fn measured<'a>(run: &'a Run, windows: &[Window<'a>]) -> Vec<Effect<'a>> {
     let observed = observations_by_fault(run);
-    let process_changes: Vec<(u64, &str, bool)> = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end)
-        .collect();
+    let process_changes: Vec<(u64, &str, bool)> =
+        observation::starts_and_ends(&run.observations).collect();
 
     let mut effects = Vec::new();
     for window in windows {

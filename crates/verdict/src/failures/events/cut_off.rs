@@ -10,7 +10,7 @@ use crate::failures::events::NOTICED_WITHIN_NS;
 use crate::failures::evidence::Evidence;
 use crate::failures::{CheckFailure, Records, output, wording};
 use records::run::calls::Prefix;
-use records::run::observation::{self, Observation};
+use records::run::observation;
 
 /// Longest time from a crash until a call that it has cut off ends.
 const ENDS_WITHIN_NS: u64 = 2_000_000_000;
@@ -75,10 +75,7 @@ fn is_down_during(
     let has_crashed = crash_ns <= call_ns.end().saturating_add(NOTICED_WITHIN_NS);
     let before_call_ns = crash_ns..call_ns.start().saturating_sub(NOTICED_WITHIN_NS);
 
-    let mut changes = run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end);
+    let mut changes = observation::starts_and_ends(run.observations);
     let is_back = changes.any(|(time_ns, changed, is_up)| {
         is_up && changed == node && before_call_ns.contains(&time_ns)
     });
@@ -94,11 +91,7 @@ fn are_all_down(
     run: Records<'_>,
 ) -> bool {
     let mut down = BTreeSet::from([node]);
-    for (time_ns, changed, is_up) in run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end)
-    {
+    for (time_ns, changed, is_up) in observation::starts_and_ends(run.observations) {
         if time_ns > *call_ns.start() || changed == node && time_ns <= crash_ns {
             continue;
         }

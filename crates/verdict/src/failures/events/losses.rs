@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 use crate::failures::anomalies::Loss;
 use crate::failures::evidence::Evidence;
 use crate::failures::{CheckFailure, Class, Records, Symptom};
-use records::run::observation::{self, Observation};
+use records::run::observation;
 
 /// The moments at which a run has lost writes, or may have.
 struct Losses {
@@ -223,11 +223,7 @@ fn restarts_of_all_ns(run: Records<'_>) -> Vec<u64> {
 
     let mut down = BTreeSet::new();
     let mut restarts_ns = Vec::new();
-    for (time_ns, node, is_up) in run
-        .observations
-        .iter()
-        .filter_map(Observation::start_or_end)
-    {
+    for (time_ns, node, is_up) in observation::starts_and_ends(run.observations) {
         if !serving.contains(node) {
             continue;
         }
