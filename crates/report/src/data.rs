@@ -114,16 +114,9 @@ impl<'a> Data<'a> {
     /// Returns the periods in which the machine did not run the harness, as `(from, to)` in
     /// nanoseconds.
     pub fn stalls(&self) -> impl Iterator<Item = (u64, u64)> {
-        self.run
-            .observations
-            .iter()
-            .filter_map(|observation| match observation {
-                Observation::Stall {
-                    time_ns,
-                    duration_ns,
-                } => Some((time_ns.saturating_sub(*duration_ns), *time_ns)),
-                _ => None,
-            })
+        let observations = self.run.observations.iter();
+        let stalls = observations.filter(|seen| matches!(seen, Observation::Stall { .. }));
+        stalls.filter_map(|stall| stall.period_ns().map(|period| (period.start, period.end)))
     }
 
     /// Returns the kinds of faults that were planned or injected, each once. The planned ones come

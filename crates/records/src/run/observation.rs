@@ -185,6 +185,21 @@ impl Observation {
         }
     }
 
+    /// For a delay of the machine or a pause of the clients, returns the period that it covers.
+    pub fn period_ns(&self) -> Option<Range<u64>> {
+        let end_ns = time_ns(self);
+        match self {
+            Observation::Stall { duration_ns, .. }
+            | Observation::Quiet { duration_ns, .. }
+            | Observation::Overload { duration_ns, .. }
+            | Observation::Crowded { duration_ns, .. }
+            | Observation::BusyDisk { duration_ns, .. } => {
+                Some(end_ns.saturating_sub(*duration_ns)..end_ns)
+            }
+            _ => None,
+        }
+    }
+
     /// For the start or the end of a node, returns its time, the node, and whether that is up afterwards.
     pub fn start_or_end(&self) -> Option<(u64, &str, bool)> {
         let Observation::Process {

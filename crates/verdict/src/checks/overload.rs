@@ -23,10 +23,7 @@ pub(super) struct Overload {
 impl Overload {
     pub(super) fn of(observations: &[Observation]) -> Overload {
         let crowded = observations.iter().filter_map(|seen| match seen {
-            Observation::Crowded {
-                time_ns,
-                duration_ns,
-            } => Some(time_ns.saturating_sub(*duration_ns)..*time_ns),
+            Observation::Crowded { .. } => seen.period_ns(),
             _ => None,
         });
 

@@ -15,34 +15,18 @@ pub struct Pauses {
 impl Pauses {
     /// Finds the pauses of a run.
     pub fn of(observations: &[Observation]) -> Pauses {
-        Pauses::new(observations.iter().filter_map(|seen| match seen {
-            Observation::Stall {
-                time_ns,
-                duration_ns,
-            }
-            | Observation::Quiet {
-                time_ns,
-                duration_ns,
-            } => Some(time_ns.saturating_sub(*duration_ns)..*time_ns),
-            _ => None,
-        }))
+        let pauses = observations
+            .iter()
+            .filter(|seen| matches!(seen, Observation::Stall { .. } | Observation::Quiet { .. }));
+        Pauses::new(pauses.filter_map(Observation::period_ns))
     }
 
     /// Finds the periods in which the machine kept the harness or a node from the CPUs or the disks.
     pub fn overloads(observations: &[Observation]) -> Pauses {
         Pauses::new(observations.iter().filter_map(|seen| match seen {
-            Observation::Stall {
-                time_ns,
-                duration_ns,
-            }
-            | Observation::Overload {
-                time_ns,
-                duration_ns,
-            }
-            | Observation::BusyDisk {
-                time_ns,
-                duration_ns,
-            } => Some(time_ns.saturating_sub(*duration_ns)..*time_ns),
+            Observation::Stall { .. }
+            | Observation::Overload { .. }
+            | Observation::BusyDisk { .. } => seen.period_ns(),
             _ => None,
         }))
     }
