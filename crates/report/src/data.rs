@@ -9,6 +9,7 @@ use records::result::account::Account;
 use records::result::checks::CheckVerdict;
 use records::result::failure::Detection;
 use records::result::node_names::NodeNames;
+use records::run::injection::last_heal_ns;
 use records::run::observation::{self, Observation};
 use verdict::accounts;
 use verdict::metrics::fault_windows::Window;
@@ -61,11 +62,7 @@ impl<'a> Data<'a> {
             .map(observation::time_ns)
             .max()
             .unwrap_or(0);
-        let healed = run
-            .injections
-            .iter()
-            .filter_map(|injection| injection.healed_ns);
-        let healed = healed.map(|healed| healed[1]).max().unwrap_or(0);
+        let healed = last_heal_ns(&run.injections).unwrap_or(0);
         let end_ns = samples.end_ns.max(observed).max(healed);
         let detections = &run.detections;
 

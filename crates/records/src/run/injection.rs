@@ -91,10 +91,22 @@ impl FaultCounts {
     }
 }
 
+/// Returns the end of the last heal. `None` if no fault was healed.
+pub fn last_heal_ns(injections: &[Injection]) -> Option<u64> {
+    let heals = injections.iter().filter_map(|fault| fault.healed_ns);
+    heals.map(|[_, end]| end).max()
+}
+
 impl Injection {
     /// Returns true if it did anything to the cluster, and so may be the cause of a failure.
     pub fn has_acted(&self) -> bool {
         self.effect.is_some() || self.has_provoked
+    }
+
+    /// Returns true if it was in force at some moment from `from_ns` to `to_ns`, both included.
+    pub fn meets(&self, from_ns: u64, to_ns: u64) -> bool {
+        self.injected_ns.is_some_and(|[begin, _]| begin <= to_ns)
+            && self.healed_ns.is_none_or(|[_, end]| from_ns <= end)
     }
 
     /// Returns true if it had an effect. A sequence must also have taken all its steps as they are written.

@@ -121,10 +121,7 @@ fn explanation(assertion: &Assertion, example: &Counterexample, faults: &[Inject
 pub(super) fn faults_between(faults: &[Injection], from_ns: u64, to_ns: u64) -> String {
     /// Most faults that are named.
     const NAMED: usize = 8;
-    let acted = faults.iter().rev().filter(|one| {
-        one.injected_ns.is_some_and(|[begin, _]| begin <= to_ns)
-            && one.healed_ns.is_none_or(|[_, end]| from_ns <= end)
-    });
+    let acted = faults.iter().rev().filter(|one| one.meets(from_ns, to_ns));
     let named = Vec::from_iter(
         acted
             .take(NAMED)

@@ -24,6 +24,7 @@ use crate::failures::CheckFailure;
 use console::counts::counted;
 use console::exit::{self, Error};
 use records::run::calls::{self, Prefix};
+use records::run::injection::last_heal_ns;
 use records::run::load::StoredRun;
 use records::run::observation::{ActionRun, Observation};
 
@@ -82,8 +83,7 @@ pub(super) fn commands(on: &Input<'_>) -> Option<Output> {
 /// Names the tasks of a run. Damage that shows only at the end has no moment, so no account points to one of them.
 fn earlier_tasks(run: &StoredRun) -> Option<String> {
     // After the last heal, Ordeal itself hands the lead over for its final reads.
-    let heals = run.injections.iter().filter_map(|fault| fault.healed_ns);
-    let healed_ns = heals.map(|[_, end]| end).max().unwrap_or(0);
+    let healed_ns = last_heal_ns(&run.injections).unwrap_or(0);
     let is_own =
         |action: &ActionRun| action.successor.is_some() && action.time_ns().start > healed_ns;
 

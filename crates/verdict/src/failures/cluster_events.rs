@@ -85,12 +85,9 @@ fn lacks_quorum(failure: &CheckFailure, run: Records<'_>) -> bool {
     // Sequences record no cores, so any of their faults may have taken the quorum.
     if periods(earlier_ns, until_ns, run).next().is_none() {
         let faults = steps::in_force(run.injections, run.observations);
-        return faults.iter().any(|fault| {
-            fault
-                .injected_ns
-                .is_some_and(|[from_ns, _]| from_ns <= certain_ns)
-                && fault.healed_ns.is_none_or(|[_, to_ns]| to_ns >= earlier_ns)
-        });
+        return faults
+            .iter()
+            .any(|fault| fault.meets(earlier_ns, certain_ns));
     }
     let lacks_core = periods(earlier_ns, until_ns, run).any(|period| period.connected.is_empty());
 

@@ -293,12 +293,8 @@ fn last_calm_ns(until_ns: u64, run: Records<'_>) -> Option<u64> {
     }
 
     let is_calm = |[first_ns, last_ns]: &[u64; 2]| {
-        run.injections.iter().all(|fault| {
-            fault
-                .injected_ns
-                .is_none_or(|[from_ns, _]| from_ns > *last_ns)
-                || fault.healed_ns.is_some_and(|[_, to_ns]| to_ns < *first_ns)
-        })
+        let mut faults = run.injections.iter();
+        !faults.any(|fault| fault.meets(*first_ns, *last_ns))
     };
     let [first_ns, _] = whole_ns.into_iter().rfind(is_calm)?;
     Some(first_ns)

@@ -17,7 +17,7 @@ use console::counts::counted;
 use records::faults;
 use records::result::obligations::{Obligation, Shortfall, Subject};
 use records::run::calls::Prefix;
-use records::run::injection::Injection;
+use records::run::injection::{Injection, last_heal_ns};
 use records::run::load::StoredRun;
 use records::run::observation::{Observation, answers, time_ns};
 use stdx::clock::nanos;
@@ -120,12 +120,7 @@ fn entry_point_ran_until_ns(run: &StoredRun) -> Option<u64> {
 
 /// Returns true if some call or operation got its result after the last heal, or if there was no fault.
 pub(super) fn follows_last_heal(input: &Input<'_>) -> bool {
-    let heals = input
-        .run
-        .injections
-        .iter()
-        .filter_map(|fault| fault.healed_ns);
-    let Some(healed_ns) = heals.map(|[_, end]| end).max() else {
+    let Some(healed_ns) = last_heal_ns(&input.run.injections) else {
         return true;
     };
 
@@ -149,10 +144,8 @@ pub(super) fn end_ns(run: &StoredRun) -> Option<u64> {
     let first = run.history.operations().first()?;
     let planned_ns = run.history.columns().time_ns(first.invoke()) + nanos(run.plan.stimulus.time);
 
-    let heals = run.injections.iter().filter_map(|fault| fault.healed_ns);
-    let end_ns = heals
-        .map(|[_, end]| end + AFTER_HEAL_NS)
-        .fold(planned_ns, u64::max);
+    let healed_ns = last_heal_ns(&run.injections);
+    let end_ns = planned_ns.max(healed_ns.map_or(0, |end| end + AFTER_HEAL_NS));
     Some(end_ns.min(run.ending.as_ref()?.main_phase_ended_ns))
 }
 

@@ -52,13 +52,8 @@ impl CheckFailure {
         let ends_ns = self.time.shown_ns.zip(self.time.certain_ns);
         let middle_ns = ends_ns.map_or(0, |(from_ns, to_ns)| from_ns.midpoint(to_ns));
 
-        run.injections.iter().filter(move |injection| {
-            injection
-                .injected_ns
-                .is_some_and(|[began, _]| began <= middle_ns)
-                && injection
-                    .healed_ns
-                    .is_none_or(|[_, ended]| middle_ns <= ended)
-        })
+        run.injections
+            .iter()
+            .filter(move |injection| injection.meets(middle_ns, middle_ns))
     }
 }
