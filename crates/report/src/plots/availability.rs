@@ -26,21 +26,18 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             bars: bars(counts, &bins, data.end_ns),
         })
         .collect();
-    Some(Panel {
-        title: "Availability by node".into(),
-        about: format!(
-            "Of the operations sent to a node in each {}, how many were served.",
-            units::round(bins.width_ns)
-        ),
-        legend: vec![
-            (Colour::HEAT[0], "none served".into()),
-            (Colour::HEAT[1], "less than half".into()),
-            (Colour::HEAT[2], "less than all".into()),
-            (Colour::OK, "all served".into()),
-        ],
-        svg: strip(data, Screen::Wide, 32, &rows),
-        left_out: None,
-    })
+    let about = format!(
+        "Of the operations sent to a node in each {}, how many were served.",
+        units::round(bins.width_ns)
+    );
+    let legend = vec![
+        (Colour::HEAT[0], "none served".into()),
+        (Colour::HEAT[1], "less than half".into()),
+        (Colour::HEAT[2], "less than all".into()),
+        (Colour::OK, "all served".into()),
+    ];
+    let svg = strip(data, Screen::Wide, 32, &rows);
+    Some(Panel::new("Availability by node", &about, svg).with_legend(legend))
 }
 
 /// Returns the bars of a row. Neighbouring periods of the same colour become one bar.

@@ -93,11 +93,7 @@ pub fn panel(data: &Data<'_>, screen: Screen, last: Option<Row>) -> Option<Panel
         .collect();
     legend.dedup();
 
-    (!rows.is_empty()).then(|| Panel {
-        title: "Faults".into(),
-        about: "A pale bar had no measured effect.".into(),
-        legend,
-        svg: strip(data, screen, 30, &rows),
-        left_out: None,
-    })
+    let about = "A pale bar had no measured effect.";
+    (!rows.is_empty())
+        .then(|| Panel::new("Faults", about, strip(data, screen, 30, &rows)).with_legend(legend))
 }

@@ -2,10 +2,10 @@
 
 use crate::data::Data;
 use crate::palette::Colour;
-use crate::plots::Panel;
 use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen};
 use crate::plots::strip::{Bar, Row, strip};
+use crate::plots::{Panel, node_legend};
 use records::faults::{self, DISK_FULL, Reported};
 use records::run::observation::{self, NodeStatus};
 
@@ -76,15 +76,8 @@ fn offsets(data: &Data<'_>) -> Option<Panel> {
         }
         Ok(())
     });
-    Some(Panel {
-        title: "Clock offset".into(),
-        about: "Each node's wall clock against the harness' own; offsets of less than 10 ms are drawn as none.".into(),
-        legend: (data.nodes.iter().enumerate())
-            .map(|(at, node)| (Colour::node(at), data.names.of(node).into()))
-            .collect(),
-        svg,
-        left_out: None,
-    })
+    let about = "Each node's wall clock against the harness' own; offsets of less than 10 ms are drawn as none.";
+    Some(Panel::new("Clock offset", about, svg).with_legend(node_legend(data)))
 }
 
 /// Maps an offset in milliseconds to a logarithmic scale for both signs. Offsets below 10 ms become
@@ -121,11 +114,6 @@ fn disks(data: &Data<'_>) -> Panel {
     for (node, since_ns) in full_since.into_iter().enumerate() {
         close(node, since_ns, data.end_ns);
     }
-    Panel {
-        title: "Disk full".into(),
-        about: "While a node reported that its disk takes no more writes.".into(),
-        legend: Vec::new(),
-        svg: strip(data, Screen::Wide, 30, &rows),
-        left_out: None,
-    }
+    let about = "While a node reported that its disk takes no more writes.";
+    Panel::new("Disk full", about, strip(data, Screen::Wide, 30, &rows))
 }

@@ -2,9 +2,9 @@
 
 use crate::data::Data;
 use crate::palette::Colour;
-use crate::plots::Panel;
 use crate::plots::bins::Bins;
 use crate::plots::canvas::{Axes, Screen};
+use crate::plots::{Panel, node_legend};
 use crate::units;
 use records::run::observation;
 
@@ -61,18 +61,11 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
         }
         Ok(())
     });
-    Some(Panel {
-        title: "Replication lag".into(),
-        about: format!(
-            "Log entries that the leader had and a follower's disk had not, the most in each {}; as the leader of the highest term saw it.",
-            units::round(bins.width_ns)
-        ),
-        legend: (data.nodes.iter().enumerate())
-            .map(|(at, node)| (Colour::node(at), data.names.of(node).into()))
-            .collect(),
-        svg,
-        left_out: None,
-    })
+    let about = format!(
+        "Log entries that the leader had and a follower's disk had not, the most in each {}; as the leader of the highest term saw it.",
+        units::round(bins.width_ns)
+    );
+    Some(Panel::new("Replication lag", &about, svg).with_legend(node_legend(data)))
 }
 
 /// Maps a number of entries to a logarithmic scale with a place for 0. The numbers 0, 1, 10, 100

@@ -38,6 +38,30 @@ pub struct Panel {
     pub left_out: Option<String>,
 }
 
+impl Panel {
+    /// Creates a panel whose drawing shows all data.
+    fn new(title: &str, about: &str, svg: Result<String, String>) -> Panel {
+        Panel {
+            title: title.into(),
+            about: about.into(),
+            legend: Vec::new(),
+            svg,
+            left_out: None,
+        }
+    }
+
+    fn with_legend(self, legend: Vec<(Colour, String)>) -> Panel {
+        Panel { legend, ..self }
+    }
+}
+
+/// Returns the colour and the name of each node.
+fn node_legend(data: &Data<'_>) -> Vec<(Colour, String)> {
+    (data.nodes.iter().enumerate())
+        .map(|(at, node)| (Colour::node(at), data.names.of(node).into()))
+        .collect()
+}
+
 impl ToHtml for Panel {
     fn append_html_to(&self, output: &mut Output) {
         output.push(html! {

@@ -32,11 +32,6 @@ pub fn panel(data: &Data<'_>, screen: Screen) -> Option<Panel> {
             )
         })
     });
-    Some(Panel {
-        title: "Outages".into(),
-        about: "No client was served. The height shows for how long.".into(),
-        legend: Vec::new(),
-        svg,
-        left_out: None,
-    })
+    let about = "No client was served. The height shows for how long.";
+    Some(Panel::new("Outages", about, svg))
 }

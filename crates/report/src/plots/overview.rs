@@ -33,13 +33,8 @@ fn panels(data: &Data<'_>, screen: Screen) -> Vec<Panel> {
     panels.extend(outages::panel(data, screen));
 
     if let Some((svg, _)) = rate::draw(data, screen, 150) {
-        panels.push(Panel {
-            title: "What clients got".into(),
-            about: "Operations completed a second.".into(),
-            legend: rate::legend(data),
-            svg,
-            left_out: None,
-        });
+        let panel = Panel::new("What clients got", "Operations completed a second.", svg);
+        panels.push(panel.with_legend(rate::legend(data)));
     }
     panels
 }

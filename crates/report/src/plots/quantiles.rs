@@ -44,16 +44,12 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
         }
         Ok(())
     });
-    Some(Panel {
-        title: "Latency quantiles".into(),
-        about: format!(
-            "Of the operations that were served in each {}; a line stops where none was.",
-            units::round(bins.width_ns)
-        ),
-        legend: (QUANTILES.iter().rev())
-            .map(|(_, colour, name)| (*colour, name.to_string()))
-            .collect(),
-        svg,
-        left_out: None,
-    })
+    let about = format!(
+        "Of the operations that were served in each {}; a line stops where none was.",
+        units::round(bins.width_ns)
+    );
+    let legend = (QUANTILES.iter().rev())
+        .map(|(_, colour, name)| (*colour, name.to_string()))
+        .collect();
+    Some(Panel::new("Latency quantiles", &about, svg).with_legend(legend))
 }

@@ -11,16 +11,11 @@ use verdict::metrics::operations::{Answer, Counts};
 /// Returns the plot. `None` if there were no operations.
 pub fn panel(data: &Data<'_>) -> Option<Panel> {
     let (svg, bins) = draw(data, Screen::Wide, 210)?;
-    Some(Panel {
-        title: "Rate".into(),
-        about: format!(
-            "Completions a second, counted in stretches of {}.",
-            units::round(bins.width_ns)
-        ),
-        legend: legend(data),
-        svg,
-        left_out: None,
-    })
+    let about = format!(
+        "Completions a second, counted in stretches of {}.",
+        units::round(bins.width_ns)
+    );
+    Some(Panel::new("Rate", &about, svg).with_legend(legend(data)))
 }
 
 /// Returns the colours of the plot and their meaning.

@@ -53,11 +53,6 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
             "Grey while the process of a node did not run.",
         )
     };
-    Some(Panel {
-        title: title.into(),
-        about: about.into(),
-        legend: Vec::new(),
-        svg: strip(data, Screen::Wide, 36, &rows),
-        left_out: None,
-    })
+    let svg = strip(data, Screen::Wide, 36, &rows);
+    Some(Panel::new(title, about, svg))
 }

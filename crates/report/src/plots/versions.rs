@@ -27,11 +27,7 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
         .layout()
         .nodes_where(|service| service.is_tested);
     let rows: Vec<Row> = tested.iter().map(|node| row(&node.to_string())).collect();
-    Some(Panel {
-        title: "Version".into(),
-        about: "The program that each node ran.".into(),
-        legend: vec![(old, versions.from), (new, versions.to)],
-        svg: strip(data, Screen::Wide, 30, &rows),
-        left_out: None,
-    })
+    let svg = strip(data, Screen::Wide, 30, &rows);
+    let legend = vec![(old, versions.from), (new, versions.to)];
+    Some(Panel::new("Version", "The program that each node ran.", svg).with_legend(legend))
 }
