@@ -85,7 +85,24 @@ pub struct Axes<'a> {
     pub grid: bool,
 }
 
-impl Axes<'_> {
+impl<'a> Axes<'a> {
+    /// Returns the axes of a plot for a wide screen, with grid lines.
+    pub fn wide(
+        data: &'a Data<'a>,
+        height: u32,
+        range: (f64, f64),
+        ticks: Vec<(f64, String)>,
+    ) -> Axes<'a> {
+        Axes {
+            data,
+            screen: Screen::Wide,
+            height,
+            range,
+            ticks,
+            grid: true,
+        }
+    }
+
     /// Draws a plot and returns it as SVG. `content` draws the data.
     ///
     /// # Errors

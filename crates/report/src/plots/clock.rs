@@ -53,16 +53,8 @@ fn offsets(data: &Data<'_>) -> Option<Panel> {
         (3_600_000.0, "+1 h"),
     ];
     let high = scale(7_200_000.0);
-    let axes = Axes {
-        data,
-        screen: Screen::Wide,
-        height: 210,
-        range: (-high, high),
-        ticks: ticks
-            .map(|(ms, label)| (scale(ms), label.to_string()))
-            .into(),
-        grid: true,
-    };
+    let ticks = ticks.map(|(ms, label)| (scale(ms), label.to_string()));
+    let axes = Axes::wide(data, 210, (-high, high), ticks.into());
     let svg = axes.draw(|canvas| {
         for (node, offsets) in offsets.iter().enumerate() {
             let points = offsets.iter().enumerate();

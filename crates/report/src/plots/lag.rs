@@ -3,7 +3,7 @@
 use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::bins::Bins;
-use crate::plots::canvas::{Axes, Screen};
+use crate::plots::canvas::Axes;
 use crate::plots::{Panel, node_legend};
 use crate::units;
 use records::run::observation;
@@ -36,23 +36,13 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
     }
     let highest = lags.iter().flatten().flatten().max()?;
     let high = scale(*highest).ceil().max(2.0);
-    let axes = Axes {
-        data,
-        screen: Screen::Wide,
-        height: 190,
-        range: (0.0, high + 0.1),
-        ticks: (0..=high as u32)
-            .map(|tick| {
-                let entries = if tick == 0 {
-                    0
-                } else {
-                    10u64.saturating_pow(tick - 1)
-                };
-                (f64::from(tick), units::count(entries))
-            })
-            .collect(),
-        grid: true,
-    };
+    let ticks = (0..=high as u32).map(|tick| {
+        let entries = tick
+            .checked_sub(1)
+            .map_or(0, |power| 10u64.saturating_pow(power));
+        (f64::from(tick), units::count(entries))
+    });
+    let axes = Axes::wide(data, 190, (0.0, high + 0.1), ticks.collect());
     let svg = axes.draw(|canvas| {
         for (node, lag) in lags.iter().enumerate() {
             let points = lag.iter().enumerate();

@@ -3,7 +3,7 @@
 use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::Panel;
-use crate::plots::canvas::{Axes, Screen, seconds};
+use crate::plots::canvas::{Axes, seconds};
 use crate::units;
 use verdict::metrics::operations::{Answer, Counts, Sample};
 
@@ -55,14 +55,7 @@ fn panel(data: &Data<'_>, (verb, name): (usize, &str), counts: Counts, range: (f
     let sharing = groups.iter().filter(|(.., colour, _)| served(*colour));
     let share = (MARKS - unserved) / sharing.count().max(1);
     let mut drawn = 0;
-    let axes = Axes {
-        data,
-        screen: Screen::Wide,
-        height: 210,
-        range,
-        ticks: decades(range),
-        grid: true,
-    };
+    let axes = Axes::wide(data, 210, range, decades(range));
     let svg = axes.draw(|canvas| {
         for (count, answer, colour, _) in &groups {
             let (size, most) = if served(*colour) {

@@ -3,7 +3,7 @@
 use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::bins::Bins;
-use crate::plots::canvas::{Axes, Screen};
+use crate::plots::canvas::Axes;
 use crate::plots::{Panel, latency};
 use crate::units;
 use verdict::metrics::operations::quantile;
@@ -27,14 +27,7 @@ pub fn panel(data: &Data<'_>) -> Option<Panel> {
     }
     let decade = |ns: u64| (ns.max(1) as f64).log10();
     let range = (decade(low).floor(), (decade(high) + 0.001).ceil());
-    let axes = Axes {
-        data,
-        screen: Screen::Wide,
-        height: 210,
-        range,
-        ticks: latency::decades(range),
-        grid: true,
-    };
+    let axes = Axes::wide(data, 210, range, latency::decades(range));
     let svg = axes.draw(|canvas| {
         for (q, colour, _) in QUANTILES {
             let points = latencies.iter().enumerate();
