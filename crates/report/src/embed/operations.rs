@@ -12,7 +12,7 @@ const LONGEST: usize = 120;
 
 /// One operation. Times are nanoseconds since the run began. Names are stored as positions in the
 /// lists of [`Operations`].
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Op {
     /// Time of the invocation.
     pub start_ns: u64,
@@ -36,23 +36,6 @@ pub struct Op {
     pub is_final: bool,
     /// Index of the invocation in the history.
     pub invoke: u64,
-}
-
-impl Default for Op {
-    fn default() -> Op {
-        Op {
-            start_ns: 0,
-            end_ns: 0,
-            answer: Answer::Ok,
-            verb: 0,
-            node: 0,
-            key: 0,
-            process: 0,
-            error: 0,
-            is_final: false,
-            invoke: 0,
-        }
-    }
 }
 
 impl Op {

@@ -53,9 +53,10 @@ fn is_answer(history: &History, event: usize) -> bool {
 }
 
 /// Outcome of an operation, from the client's point of view.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Answer {
     /// The operation happened.
+    #[default]
     Ok,
     /// A compare-and-set found another value, or a lock or lease was refused. It did not happen, but the node replied, so
     /// it was available.
