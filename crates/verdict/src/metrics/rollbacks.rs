@@ -121,25 +121,16 @@ pub fn ranges(entries: &[String]) -> String {
         let (index, term) = entry.split_once('@')?;
         Some((index.parse().ok()?, term.parse().ok()?))
     };
-    let mut out: Vec<String> = Vec::new();
-    let mut run: Option<(&str, &str, (u64, u64))> = None;
-    let mut close = |run: Option<(&str, &str, (u64, u64))>| match run {
-        Some((first, last, _)) if first != last => out.push(format!("{first}–{last}")),
-        Some((first, ..)) => out.push(first.to_string()),
-        None => {}
-    };
-    for entry in entries {
-        let at = parse(entry).unwrap_or((0, 0));
-        run = match run {
-            Some((first, _, (index, term))) if at == (index + 1, term) => Some((first, entry, at)),
-            before => {
-                close(before);
-                Some((entry, entry, at))
-            }
-        };
-    }
-    close(run);
-    out.join(", ")
+
+    let runs = entries.chunk_by(|entry, next| {
+        let (index, term) = parse(entry).unwrap_or((0, 0));
+        parse(next) == Some((index + 1, term))
+    });
+    let runs = runs.map(|run| match run {
+        [first, .., last] => format!("{first}–{last}"),
+        _ => run.concat(),
+    });
+    Vec::from_iter(runs).join(", ")
 }
 
 #[cfg(test)]
