@@ -220,26 +220,18 @@ impl<'a> Lanes<'a> {
                 for target in &fault.targets {
                     self.mark(Some(target), kind, time_ns, &fault.name);
                 }
-            } else if fault.is_by_role() {
-                self.mark(
-                    None,
-                    kind,
-                    time_ns,
-                    &clipped(
-                        &format!("{}: {}", fault.name, fault.words),
-                        LONGEST_LABEL / 2,
-                    ),
-                );
-            } else if fault.targets.is_empty() {
-                self.mark(None, kind, time_ns, &fault.name);
-            } else {
-                self.mark(
-                    None,
-                    kind,
-                    time_ns,
-                    &format!("{} on {}", fault.name, fault.targets.join(", ")),
-                );
+                continue;
             }
+
+            let label = if fault.is_by_role() {
+                let label = format!("{}: {}", fault.name, fault.words);
+                clipped(&label, LONGEST_LABEL / 2)
+            } else if fault.targets.is_empty() {
+                fault.name.clone()
+            } else {
+                format!("{} on {}", fault.name, fault.targets.join(", "))
+            };
+            self.mark(None, kind, time_ns, &label);
         }
 
         for loss in account
