@@ -117,7 +117,7 @@ impl Felt {
 
 /// Returns the time from the end of the heal to the first served completion of an operation that
 /// started after it.
-fn recovery_ns(window: &Window<'_>, samples: &Samples<'_>) -> Option<u64> {
+pub(super) fn recovery_ns(window: &Window<'_>, samples: &Samples<'_>) -> Option<u64> {
     window.injection.healed_ns?;
     Some(samples.served_after(window.to_ns)? - window.to_ns)
 }

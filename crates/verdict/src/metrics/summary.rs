@@ -56,7 +56,7 @@ pub fn service(
         if samples.invoked_in(window.to_ns, u64::MAX).next().is_none() {
             continue;
         }
-        match fault_windows::Felt::during(&window, &samples, &outages).recovery_ns {
+        match fault_windows::recovery_ns(&window, &samples) {
             Some(ns) => {
                 let own_ns = ns - pauses.within_ns(window.to_ns, window.to_ns + ns);
                 service.worst_recovery_ns = service.worst_recovery_ns.max(Some(own_ns));
@@ -171,12 +171,9 @@ pub fn measured(
                 longest_outage_ms: ms(felt.longest_outage_ns),
                 recovery_ms,
             });
-            let worse = recovery_ms > kind.worst_recovery_ms;
-            kind.worst_recovery_ms = if worse {
-                recovery_ms
-            } else {
-                kind.worst_recovery_ms
-            };
+            if recovery_ms > kind.worst_recovery_ms {
+                kind.worst_recovery_ms = recovery_ms;
+            }
         }
     }
 
