@@ -124,12 +124,7 @@ impl Leaders {
     fn of(changes: &[Change<'_>], end_ns: u64) -> Leaders {
         let mut leaders = Leaders::default();
         let mut current: BTreeMap<&str, Reign> = BTreeMap::new();
-        let mut close = |current: &mut BTreeMap<&str, Reign>, node: &str, at_ns: u64| {
-            if let Some(mut reign) = current.remove(node) {
-                reign.to_ns = at_ns.clamp(reign.from_ns, end_ns.max(reign.from_ns));
-                leaders.reigns.push(reign);
-            }
-        };
+
         for change in changes {
             let Change {
                 at_ns,
@@ -154,24 +149,22 @@ impl Leaders {
             if same {
                 continue;
             }
-            close(&mut current, node, at_ns);
+            if let Some(mut reign) = current.remove(node) {
+                reign.to_ns = at_ns;
+                leaders.reigns.push(reign);
+            }
             if let Some(role) = role {
-                current.insert(
-                    node,
-                    Reign {
-                        node: node.to_string(),
-                        role,
-                        term,
-                        from_ns: at_ns,
-                        to_ns: at_ns,
-                    },
-                );
+                let reign = Reign {
+                    node: node.to_string(),
+                    role,
+                    term,
+                    from_ns: at_ns,
+                    to_ns: end_ns,
+                };
+                current.insert(node, reign);
             }
         }
-        let open: Vec<&str> = current.keys().copied().collect();
-        for node in open {
-            close(&mut current, node, end_ns);
-        }
+        leaders.reigns.extend(current.into_values());
         leaders.reigns.sort_by_key(|reign| reign.from_ns);
         leaders
     }
