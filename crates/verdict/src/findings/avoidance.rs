@@ -22,9 +22,7 @@ pub struct Avoidance {
 impl Finding {
     /// Returns the needs that its controls have shown, or that its known entry states. `None` if there are none.
     fn avoidable_needs(&self, known: &Known) -> Option<Needs> {
-        let mut claims = self.examination.claims().iter();
-        let needs_fault =
-            claims.any(|claim| claim.control == Control::NoFaults && claim.shows_need());
+        let needs_fault = self.examination.needs(Control::NoFaults);
         let of_smallest_run = self
             .examination
             .smallest()

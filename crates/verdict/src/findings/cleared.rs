@@ -9,17 +9,11 @@ use records::plan::culprits;
 use records::result::account::{Account, Blame};
 
 impl Finding {
-    /// Returns true if it has failed under this control.
-    fn fails_under(&self, control: Control) -> bool {
-        let mut claims = self.examination.claims().iter();
-        claims.any(|claim| claim.control == control && claim.rate.failed > 0)
-    }
-
     /// Returns the account of its example, without the suspects that it does not need.
     pub fn account(&self) -> Option<Account> {
         let mut account = self.example().account.as_deref()?.clone();
 
-        if self.fails_under(Control::NoFaults) && !account.faults.is_empty() {
+        if self.examination.fails_under(Control::NoFaults) && !account.faults.is_empty() {
             account.detection.blame = Blame::Cleared;
             account.requests.clear();
             account.other_suspects.clear();
@@ -28,7 +22,7 @@ impl Finding {
         let without_loss = [Control::KilledProcess, Control::NoCrash, Control::NoFaults];
         let needs_no_loss = without_loss
             .into_iter()
-            .any(|control| self.fails_under(control));
+            .any(|control| self.examination.fails_under(control));
         let cleared = self.cleared_files();
         let is_suspect = |change: &LostChange| !cleared.contains(&pattern(change.path.as_ref()));
 

@@ -47,7 +47,7 @@ impl<'a> Summary<'a> {
     /// Returns the entry that would make a finding known. `None` unless it fails the job.
     pub fn offered_entry(&self, finding: &Finding) -> Option<String> {
         let mut all = finding.occurrences.iter();
-        let unexcused = all.find(|occurrence| occurrence.entry(self.known).is_none())?;
+        let unexcused = all.find(|occurrence| self.known.entry(&occurrence.failure).is_none())?;
 
         Some(self.entry_for(finding, &unexcused.failure, None))
     }
@@ -232,8 +232,7 @@ impl<'a> Summary<'a> {
 
 /// Returns the faults of the smallest run, and those of tonight's runs that had none of these. Empty if it needs none.
 fn faults_of_which_each_run_had_one(finding: &Finding) -> BTreeSet<String> {
-    let mut claims = finding.examination.claims().iter();
-    if claims.any(|claim| claim.control == Control::NoFaults && claim.rate.failed > 0) {
+    if finding.examination.fails_under(Control::NoFaults) {
         return BTreeSet::new();
     }
 

@@ -78,11 +78,6 @@ impl Occurrence {
             after: failure.graver_before(run).cloned().map(Box::new),
         }
     }
-
-    /// Returns the entry that excuses it.
-    pub(super) fn entry<'a>(&self, known: &'a Known) -> Option<&'a Entry> {
-        known.entry(&self.failure)
-    }
 }
 
 /// Failures of one symptom and the same needs.
@@ -297,7 +292,9 @@ impl Finding {
         }
 
         let mut all = self.occurrences.iter();
-        all.try_fold(None, |_, occurrence| occurrence.entry(known).map(Some))?
+        all.try_fold(None, |_, occurrence| {
+            known.entry(&occurrence.failure).map(Some)
+        })?
     }
 
     /// Returns true if it fails the job: it was seen tonight, and is not known.

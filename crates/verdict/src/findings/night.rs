@@ -98,13 +98,11 @@ impl Night {
             (system, tried)
         });
         Night {
-            records: Vec::new(),
             tried: tried.collect(),
             coverage,
             findings,
             retries,
-            keeps_causes_together: false,
-            planned: BTreeSet::new(),
+            ..Night::default()
         }
     }
 

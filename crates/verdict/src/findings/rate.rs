@@ -37,18 +37,14 @@ impl Rate {
     /// Each night that sees a failure begins a new row, and so gives luck one more chance. The row after `nights` such
     /// nights gets the share 1 / (n (n + 1)) of [`CHANCE`], so that the shares of all rows add up to it.
     pub fn passes_needed(self, nights: u32) -> Option<u32> {
-        let row = f64::from(nights.max(1));
-        self.passes_for_chance(CHANCE / (row * (row + 1.0)))
-    }
-
-    fn passes_for_chance(self, chance: f64) -> Option<u32> {
         if self.failed == 0 {
             return None;
         }
 
         // The measured share may be luck, so take the lower end of its 95 % interval.
         let [cautious, _] = proportion::interval(self.failed as usize, self.tries as usize);
-        Some(passes_to_reject(cautious, chance))
+        let row = f64::from(nights.max(1));
+        Some(passes_to_reject(cautious, CHANCE / (row * (row + 1.0))))
     }
 
     /// Returns how many valid runs of a control show that it fails in under a tenth as many runs as this plan.
