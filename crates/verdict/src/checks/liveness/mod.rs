@@ -155,12 +155,7 @@ pub(super) fn outages(run: &StoredRun) -> Option<Output> {
 
 /// Says that `outages` is not tested, if the run had a connected majority that owed no service.
 pub(super) fn not_tested(run: &StoredRun) -> Option<NotTested> {
-    let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
-    let duty = Duty::of(
-        &run.plan,
-        recovery,
-        records::faults::cuts_ns(&run.injections),
-    );
+    let duty = duty(run)?;
     if duty.needs_only_majorities() || !run.plan.has_clients() {
         return None;
     }
@@ -199,6 +194,13 @@ pub(super) fn calm(run: &StoredRun) -> Option<Output> {
     found.extend(actions::failures(&evidence));
 
     judge(distinct(found), "")
+}
+
+/// Returns what the cluster owes its clients. `None` if the run has no recorded end.
+fn duty(run: &StoredRun) -> Option<Duty> {
+    let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
+    let cuts_ns = records::faults::cuts_ns(&run.injections);
+    Some(Duty::of(&run.plan, recovery, cuts_ns))
 }
 
 fn periods(run: &StoredRun) -> Vec<Period> {
@@ -271,7 +273,7 @@ fn judge(found: Vec<Found>, limit: &str) -> Option<Output> {
 
 impl<'a> Evidence<'a> {
     fn of(run: &'a StoredRun, periods: &'a [Period]) -> Option<Evidence<'a>> {
-        let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
+        let duty = duty(run)?;
 
         let mut failovers_s = Vec::new();
         let mut actions = Vec::new();
@@ -305,11 +307,7 @@ impl<'a> Evidence<'a> {
             changes_members,
             samples: Samples::new(&run.history),
             timeline: Timeline::new(periods, end_ns, limit),
-            duty: Duty::of(
-                &run.plan,
-                recovery,
-                records::faults::cuts_ns(&run.injections),
-            ),
+            duty,
             failover,
             limit,
             promised: run.plan.serves_through().map(|kinds| Terms {
