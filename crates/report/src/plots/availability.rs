@@ -4,8 +4,8 @@ use crate::data::Data;
 use crate::palette::Colour;
 use crate::plots::Panel;
 use crate::plots::bins::Bins;
-use crate::plots::canvas::{Screen, seconds};
-use crate::plots::strip::{Bar, Row, Words, strip};
+use crate::plots::canvas::Screen;
+use crate::plots::strip::{Bar, Row, strip};
 use crate::units;
 use verdict::metrics::operations::Counts;
 
@@ -55,13 +55,9 @@ fn bars(counts: &[Counts], bins: &Bins, end_ns: u64) -> Vec<Bar> {
     let mut at = 0;
     for run in shades.chunk_by(|a, b| a == b) {
         if let Some((colour, opacity)) = run[0] {
-            bars.push(Bar {
-                from: bins.from(at),
-                to: bins.from(at + run.len()).min(seconds(end_ns)),
-                colour,
-                opacity,
-                words: Words::None,
-            });
+            let from_ns = bins.width_ns * at as u64;
+            let to_ns = from_ns + bins.width_ns * run.len() as u64;
+            bars.push(Bar::new(from_ns, to_ns.min(end_ns), colour, opacity));
         }
         at += run.len();
     }

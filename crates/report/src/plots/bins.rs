@@ -32,11 +32,6 @@ impl Bins {
         usize::try_from(ns / self.width_ns).map_or(self.count - 1, |at| at.min(self.count - 1))
     }
 
-    /// Returns the start of a bin in seconds.
-    pub fn from(&self, at: usize) -> f64 {
-        seconds(self.width_ns * at as u64)
-    }
-
     /// Returns the middle of a bin in seconds, but at most the end of the axis.
     pub fn middle(&self, at: usize, end_ns: u64) -> f64 {
         seconds((self.width_ns * at as u64 + self.width_ns / 2).min(end_ns))
