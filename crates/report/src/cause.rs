@@ -7,7 +7,9 @@ use maud::{Html, html};
 use sandbox_types::disk::{DiskCall, LoggedCall, Outcome, WHOLE_DISK};
 use serde_json::{Value, json};
 
+use crate::bug_report::paragraphs;
 use crate::document::{self, Block, Mark, Style, Table};
+use crate::units::enumeration;
 use console::counts::{count, counted};
 use console::markdown;
 use records::faults;
@@ -109,24 +111,19 @@ pub(super) fn short_html(finding: &Finding) -> Html {
 /// Returns all that [`short_markdown`] leaves out.
 pub(super) fn markdown(finding: &Finding) -> String {
     let said = Statements::of(finding, MARKDOWN);
-    let paragraph =
-        |sentences: &[String]| (!sentences.is_empty()).then(|| sentences.join(" ") + "\n");
+    let paragraph = |sentences: &[String]| match sentences {
+        [] => String::new(),
+        _ => sentences.join(" ") + "\n",
+    };
 
-    let calls = Some(document::markdown(&[said.table()])).filter(|table| !table.is_empty());
-
-    let paragraphs = [
+    paragraphs([
         paragraph(&said.shown),
         paragraph(&said.observed),
-        calls,
+        document::markdown(&[said.table()]),
         paragraph(&said.proof),
         paragraph(&said.gaps),
         paragraph(&said.so_far),
-    ];
-    paragraphs
-        .into_iter()
-        .flatten()
-        .collect::<Vec<_>>()
-        .join("\n")
+    ])
 }
 
 /// Returns the answer for a card. It is empty if there is nothing to say.
@@ -612,10 +609,7 @@ fn listed(mut items: Vec<String>) -> String {
         items.push(format!("{more} more"));
     }
 
-    match items.split_last() {
-        Some((last, others)) if !others.is_empty() => format!("{} and {last}", others.join(", ")),
-        _ => items.concat(),
-    }
+    enumeration(&items)
 }
 
 #[cfg(test)]

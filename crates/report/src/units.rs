@@ -4,6 +4,14 @@
 pub use console::counts::{count, counted};
 pub use console::excerpt::shortened;
 
+/// Joins items for a sentence: `a, b and c`.
+pub fn enumeration(items: &[String]) -> String {
+    match items {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => items.concat(),
+    }
+}
+
 /// Formats a duration in a suitable unit: `340 µs`, `8.12 ms`, `1.24 s`, `2 min 5 s`. Durations of
 /// less than two minutes are rounded to three digits.
 pub fn duration(ns: u64) -> String {

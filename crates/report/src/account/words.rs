@@ -4,7 +4,7 @@ use sandbox_types::disk::{Change, FileSystem, LostChange};
 
 use crate::crash_state::{self, FailedCopy};
 use crate::document::{Block, Mark, Style, Table};
-use crate::units::{count, counted, duration, moment};
+use crate::units::{count, counted, duration, enumeration, moment};
 use records::result::account::{
     Account, Blame, Fault, FaultList, Held, Kind, Leader, Operation, Outcome, PowerLoss, Role,
 };
@@ -448,11 +448,7 @@ pub fn where_possible(change: &LostChange) -> String {
 
 /// Lists file systems: `ext4, XFS and Btrfs`.
 pub fn file_systems(all: &[FileSystem]) -> String {
-    let names = Vec::from_iter(all.iter().map(ToString::to_string));
-    match names.split_last() {
-        Some((last, others @ [_, ..])) => format!("{} and {last}", others.join(", ")),
-        _ => names.concat(),
-    }
+    enumeration(&Vec::from_iter(all.iter().map(ToString::to_string)))
 }
 
 /// Names the first changes of a power loss: `all data of meta.dets (possible on XFS and Btrfs) and 4 more changes`.

@@ -253,7 +253,7 @@ fn section(heading: &str, body: &str) -> String {
 }
 
 /// Joins the parts that are not empty. Each ends with a line feed.
-fn paragraphs(parts: impl IntoIterator<Item = String>) -> String {
+pub(crate) fn paragraphs(parts: impl IntoIterator<Item = String>) -> String {
     Vec::from_iter(parts.into_iter().filter(|part| !part.is_empty())).join("\n")
 }
 
