@@ -167,21 +167,16 @@ fn facts(data: &Data<'_>) -> Vec<String> {
         none if none.is_empty() => "no faults".into(),
         faults => format!("faults: {faults}"),
     };
-    let known = |label: &str| {
-        let mut environment = data.run.environment.iter();
-        let found = environment.find(|(name, _)| name == label);
-        found.map(|(_, value)| value.clone())
-    };
-    let build = known(host_facts::BUILD).unwrap_or_else(|| plan.target.system.clone());
+    let build = data.run.fact(host_facts::BUILD);
     let time_ns = u64::try_from(plan.stimulus.time.as_nanos()).unwrap_or(u64::MAX);
     let mut facts = vec![
-        build,
+        build.unwrap_or_else(|| plan.target.system.clone()),
         plan.stimulus.workload.clone(),
         units::counted(plan.stimulus.nodes, "node"),
         faults,
         units::duration(time_ns),
     ];
-    facts.extend(known(host_facts::FINISHED));
+    facts.extend(data.run.fact(host_facts::FINISHED));
     facts.push(format!("seed {}", plan.stimulus.seed));
     facts.push(format!("Ordeal {}", plan.origin.version));
     let labels = plan.origin.labels.iter();

@@ -201,10 +201,6 @@ fn processes(run: &Run, faults: &[Fault], certain_ns: u64) -> Vec<ProcessChange>
 }
 
 fn setup(run: &Run) -> Setup {
-    let fact = |label: &str| {
-        let (_, value) = run.environment.iter().find(|(name, _)| name == label)?;
-        Some(value.clone())
-    };
     let operations = run.history.operations();
     let first = operations.first();
     let verbs: BTreeSet<&str> = operations
@@ -219,8 +215,8 @@ fn setup(run: &Run) -> Setup {
 
     Setup {
         reads: run.plan.promised().reads,
-        build: fact(host_facts::BUILD),
-        kernel: fact(host_facts::KERNEL),
+        build: run.fact(host_facts::BUILD),
+        kernel: run.fact(host_facts::KERNEL),
         load: Load::of(&run.plan),
         verbs: verbs
             .into_iter()

@@ -203,6 +203,12 @@ impl Run {
             .find(|verdict| detection.is_of(verdict))
     }
 
+    /// Returns the fact about the machine or the run that has this label.
+    pub fn fact(&self, label: &str) -> Option<String> {
+        let (_, value) = self.environment.iter().find(|(name, _)| name == label)?;
+        Some(value.clone())
+    }
+
     /// Returns the detections that have a proof, also those that no page shows.
     pub fn proven(&self) -> impl Iterator<Item = &Detection> {
         let all = self.failures.iter().flat_map(|failure| &failure.detections);
