@@ -12,6 +12,15 @@ pub struct Column {
 }
 
 impl Column {
+    /// Writes a number for each item.
+    pub fn of<T>(items: &[T], number: fn(&T) -> u64) -> Column {
+        let mut column = Column::default();
+        for item in items {
+            column.push(number(item));
+        }
+        column
+    }
+
     /// Appends a number in LEB128: seven bits per byte, the lowest bits first. The highest bit is
     /// set in all bytes but the last.
     pub fn push(&mut self, mut number: u64) {

@@ -71,13 +71,7 @@ pub fn choose(all: &Messages, windows: &[(u64, u64)], outages: &Outages) -> Said
 impl Said {
     /// Returns the columns with their names.
     pub fn columns(&self) -> [(&'static str, Column); 7] {
-        let column = |of: fn(&Message) -> u64| {
-            let mut column = Column::default();
-            for message in &self.chosen {
-                column.push(of(message));
-            }
-            column
-        };
+        let column = |of: fn(&Message) -> u64| Column::of(&self.chosen, of);
         let mut at = Column::default();
         for message in &self.chosen {
             at.push_rise(message.at_us);

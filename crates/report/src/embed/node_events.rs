@@ -5,17 +5,11 @@ use records::run::node_events::{NodeEvent, NodeEventKind};
 
 /// Returns the columns with their names.
 pub fn columns(node_events: &[NodeEvent]) -> [(&'static str, Column); 5] {
-    let column = |of: fn(&NodeEvent) -> u64| {
-        let mut column = Column::default();
-        node_events
-            .iter()
-            .for_each(|node_event| column.push(of(node_event)));
-        column
-    };
+    let column = |of: fn(&NodeEvent) -> u64| Column::of(node_events, of);
     let mut at = Column::default();
-    node_events
-        .iter()
-        .for_each(|node_event| at.push_rise(node_event.at_us));
+    for node_event in node_events {
+        at.push_rise(node_event.at_us);
+    }
     [
         ("d_at", at),
         ("d_node", column(|node_event| node_event.node.into())),
