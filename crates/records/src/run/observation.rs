@@ -294,6 +294,14 @@ pub fn starts_and_ends(
     observations.iter().filter_map(Observation::start_or_end)
 }
 
+/// Returns the recorded periods of the healthy core, in order.
+pub fn core_periods(observations: &[Observation]) -> impl DoubleEndedIterator<Item = &Period> {
+    observations.iter().filter_map(|seen| match seen {
+        Observation::Majority(period) => Some(period),
+        _ => None,
+    })
+}
+
 /// Returns the power losses in order, each with its time, its node and what it has discarded.
 pub fn power_losses(
     observations: &[Observation],

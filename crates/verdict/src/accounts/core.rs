@@ -4,7 +4,7 @@ use crate::accounts::Run;
 use crate::checks::catalogue::{CALM, OUTAGES};
 use records::result::failure::Detection;
 use records::run::cores::Period;
-use records::run::observation::Observation;
+use records::run::observation::core_periods;
 
 /// Returns the worst period of a breach, with the names that readers know. `None` for other detections.
 pub(super) fn during(run: &Run, detection: &Detection) -> Option<Period> {
@@ -14,14 +14,7 @@ pub(super) fn during(run: &Run, detection: &Detection) -> Option<Period> {
     let from_ns = detection.at_ns?;
     let to_ns = detection.certain_ns?;
 
-    let all = Vec::from_iter(
-        run.observations
-            .iter()
-            .filter_map(|observation| match observation {
-                Observation::Majority(period) => Some(period),
-                _ => None,
-            }),
-    );
+    let all = Vec::from_iter(core_periods(&run.observations));
     let first = all
         .partition_point(|period| period.time_ns <= from_ns)
         .saturating_sub(1);

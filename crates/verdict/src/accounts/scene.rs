@@ -9,7 +9,7 @@ use crate::metrics::leaders::{Leaders, Role};
 use records::node::NodeId;
 use records::result::account::{Account, Cut, NodeState, Scene, State};
 use records::result::failure::Detection;
-use records::run::observation::{self, Observation};
+use records::run::observation::{self, core_periods};
 
 /// Most states of an account.
 const MOST_STATES: usize = 40;
@@ -147,11 +147,7 @@ fn blocks_outside_cores(run: &Run) -> Vec<Block<'_>> {
     let mut blocks = Vec::new();
     let mut end_ns = u64::MAX;
 
-    for observation in run.observations.iter().rev() {
-        let Observation::Majority(period) = observation else {
-            continue;
-        };
-
+    for period in core_periods(&run.observations).rev() {
         let pauses = period.paused.iter().map(|node| (node, None));
         let links = period
             .cut_links

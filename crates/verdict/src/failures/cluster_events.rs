@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::failures::{CheckFailure, Class, Records};
 use records::result::failure::ClusterEvent;
 use records::run::cores::Period;
-use records::run::observation::Observation;
+use records::run::observation::core_periods;
 use records::run::steps;
 
 /// The status of a node shows a new role within this time.
@@ -106,16 +106,10 @@ fn lacks_quorum(failure: &CheckFailure, run: Records<'_>) -> bool {
 fn periods<'a>(from_ns: u64, until_ns: u64, run: Records<'a>) -> impl Iterator<Item = &'a Period> {
     let mut next_ns = u64::MAX;
 
-    run.observations
-        .iter()
-        .rev()
-        .filter_map(move |observation| {
-            let Observation::Majority(period) = observation else {
-                return None;
-            };
-            let end_ns = std::mem::replace(&mut next_ns, period.time_ns);
-            (period.time_ns <= until_ns && end_ns > from_ns).then_some(period)
-        })
+    core_periods(run.observations).rev().filter(move |period| {
+        let end_ns = std::mem::replace(&mut next_ns, period.time_ns);
+        period.time_ns <= until_ns && end_ns > from_ns
+    })
 }
 
 #[cfg(test)]
@@ -127,6 +121,7 @@ mod tests {
     use crate::failures::{Interval, Symptom};
     use ClusterEvent::{LostQuorum, ReplacedLeader, RestartedLeader};
     use checker::AnomalyKind;
+    use records::run::observation::Observation;
 
     const SECOND: u64 = 1_000_000_000;
 

@@ -204,11 +204,7 @@ fn duty(run: &StoredRun) -> Option<Duty> {
 }
 
 fn periods(run: &StoredRun) -> Vec<Period> {
-    let period = |observation: &Observation| match observation {
-        Observation::Majority(period) => Some(period.clone()),
-        _ => None,
-    };
-    run.observations.iter().filter_map(period).collect()
+    Vec::from_iter(observation::core_periods(&run.observations).cloned())
 }
 
 /// Keeps one breach of a rule at a time. The gravest ones come first, and among them the longest.
