@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use checker::enough::{Minimum, WorkDone};
 use checker::{History, Operation, Outcome};
-use workloads::Workload;
 
 use crate::checks::Input;
 use console::counts::counted;
@@ -12,32 +11,16 @@ use records::result::obligations::{Obligation, Shortfall, Subject};
 use records::run::load::StoredRun;
 
 pub(super) fn answers(input: &Input<'_>) -> Vec<Obligation> {
-    if input.workload.is_none() {
+    let Some(workload) = input.workload else {
         return Vec::new();
-    }
+    };
 
-    let (done, minimum) = work(input);
-    vec![operations(&done, &minimum), final_reads(input.run, &done)]
-}
-
-fn work(input: &Input<'_>) -> (WorkDone, Minimum) {
     let run = input.run;
-    let acted = run.injections.iter().filter(|fault| fault.effect.is_some());
-    let expected =
-        |workload: &dyn Workload| workload.final_reads(&run.plan.for_workload()).len() as u64;
     let done = WorkDone {
-        faults_that_acted: acted.count() as u64,
-        faults_planned: run.injections.len() as u64,
-        final_reads_expected: input.workload.map_or(0, expected),
+        final_reads_expected: workload.final_reads(&run.plan.for_workload()).len() as u64,
         ..WorkDone::of(&run.history)
     };
-
-    let minimum = Minimum {
-        ok_operations: input.workload.map_or(0, Workload::least),
-        faults_that_acted: u64::from(!run.plan.stimulus.nemesis.is_empty()),
-        final_reads: if reads_every_key(run) { 0.0 } else { 1.0 },
-    };
-    (done, minimum)
+    vec![operations(&done, workload.least()), final_reads(run, &done)]
 }
 
 /// Returns true if the check `kept` counts the writes that the run could not read again. Otherwise the run needs every final read.
@@ -45,9 +28,9 @@ fn reads_every_key(run: &StoredRun) -> bool {
     run.ending.as_ref().is_some_and(|end| end.reads_every_key)
 }
 
-fn operations(done: &WorkDone, minimum: &Minimum) -> Obligation {
+fn operations(done: &WorkDone, least: u64) -> Obligation {
     let minimum = Minimum {
-        ok_operations: minimum.ok_operations,
+        ok_operations: least,
         ..Minimum::default()
     };
     match done.lacks(&minimum) {
