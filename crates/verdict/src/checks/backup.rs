@@ -48,19 +48,13 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if !copies::has_file(input, records::BACKUPS) {
         return None;
     }
-    let undecided = |why: &str| {
-        Some(Output::undecided(format!(
-            "the backups cannot be checked: {why}"
-        )))
+    let file: BackupsFile = match copies::read(input, records::BACKUPS) {
+        Ok(file) => file,
+        Err(why) => {
+            let summary = format!("the backups cannot be checked: {why}");
+            return Some(Output::undecided(summary));
+        }
     };
-    if let Some(obstacle) = copies::obstacle(input) {
-        return undecided(&obstacle);
-    }
-    let file: BackupsFile =
-        match records::read_json(&input.records.directory.join(records::BACKUPS)) {
-            Ok(file) => file,
-            Err(error) => return undecided(&error.message),
-        };
 
     let first = FirstRun::after_checks(input);
     let mut tally = Tally::default();

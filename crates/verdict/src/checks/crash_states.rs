@@ -21,19 +21,14 @@ pub(super) fn check(input: &Input<'_>) -> Option<Output> {
     if !copies::has_file(input, records::CRASH_STATES) {
         return untested(input);
     }
-    let undecided = |why: &str| {
-        Some(Output::undecided(format!(
-            "the crash states cannot be checked: {why}"
-        )))
-    };
-    if let Some(obstacle) = copies::obstacle(input) {
-        return undecided(&obstacle);
-    }
-    let directory = input.records.directory;
-    let file: CrashStatesFile = match records::read_json(&directory.join(records::CRASH_STATES)) {
+    let file: CrashStatesFile = match copies::read(input, records::CRASH_STATES) {
         Ok(file) => file,
-        Err(error) => return undecided(&error.message),
+        Err(why) => {
+            let summary = format!("the crash states cannot be checked: {why}");
+            return Some(Output::undecided(summary));
+        }
     };
+    let directory = input.records.directory;
 
     let first = FirstRun::after_checks(input);
     let mut failures = Vec::new();

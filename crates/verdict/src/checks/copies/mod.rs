@@ -19,6 +19,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 
 use checker::{AnomalyKind, Event, Kind, Valid};
+use serde::de::DeserializeOwned;
 use workloads::allowances::When;
 use workloads::ledger::{self, Ledger};
 
@@ -537,8 +538,16 @@ fn reason_in(output: &str) -> &str {
         .unwrap_or("it printed nothing")
 }
 
+/// Reads the file `name` with the results of copies, or returns why they cannot be checked.
+pub(super) fn read<T: DeserializeOwned>(input: &Input<'_>, name: &str) -> Result<T, String> {
+    if let Some(obstacle) = obstacle(input) {
+        return Err(obstacle);
+    }
+    records::read_json(&input.records.directory.join(name)).map_err(|error| error.message)
+}
+
 /// Returns why the copies of a run cannot be checked. `None` if they can.
-pub(super) fn obstacle(input: &Input<'_>) -> Option<String> {
+fn obstacle(input: &Input<'_>) -> Option<String> {
     let ending = input.run.ending.as_ref()?;
     let is_full = ending.machine.disk_full_ns.is_some();
     input
