@@ -132,19 +132,16 @@ pub fn judge(
 
 /// Takes the violations that cost only availability out of a judgement. They are no broken promise.
 fn take_liveness(judgement: &mut Judgement) -> Judgement {
-    let violations = std::mem::take(&mut judgement.violations);
-    let (late, wrong) = violations
-        .into_iter()
-        .partition(|breach| breach.invariant.is_of_liveness());
-    judgement.violations = wrong;
-    let violated = std::mem::take(&mut judgement.violated);
-    let (late_counts, wrong_counts) = violated
-        .into_iter()
-        .partition(|(invariant, _)| invariant.is_of_liveness());
-    judgement.violated = wrong_counts;
+    let violations = judgement
+        .violations
+        .extract_if(.., |breach| breach.invariant.is_of_liveness());
+    let violated = judgement
+        .violated
+        .extract_if(.., |invariant, _| invariant.is_of_liveness());
+
     Judgement {
-        violations: late,
-        violated: late_counts,
+        violations: violations.collect(),
+        violated: violated.collect(),
         ..Judgement::default()
     }
 }
