@@ -115,16 +115,17 @@ impl Rollbacks {
     }
 }
 
+/// Splits the name of an entry into index and term.
+pub(crate) fn parse_entry(entry: &str) -> Option<(u64, u64)> {
+    let (index, term) = entry.split_once('@')?;
+    Some((index.parse().ok()?, term.parse().ok()?))
+}
+
 /// Joins consecutive entries of one term into ranges: `5@3–9@3, 11@4`.
 pub fn ranges(entries: &[String]) -> String {
-    let parse = |entry: &str| -> Option<(u64, u64)> {
-        let (index, term) = entry.split_once('@')?;
-        Some((index.parse().ok()?, term.parse().ok()?))
-    };
-
     let runs = entries.chunk_by(|entry, next| {
-        let (index, term) = parse(entry).unwrap_or((0, 0));
-        parse(next) == Some((index + 1, term))
+        let (index, term) = parse_entry(entry).unwrap_or((0, 0));
+        parse_entry(next) == Some((index + 1, term))
     });
     let runs = runs.map(|run| match run {
         [first, .., last] => format!("{first}–{last}"),

@@ -17,16 +17,11 @@ use super::{Search, missing};
 use crate::checks::Output;
 use crate::checks::losses::Losses;
 use crate::failures::{CheckFailure, Class};
+use crate::metrics::rollbacks::parse_entry;
 use records::result::checks::{Facts, Kept};
 use records::result::verdict::LostWrite;
 use records::run::observation::Observation;
 use records::run::run_end::AppliedLog;
-
-/// Splits the name of an entry into index and term.
-fn parse(entry: &str) -> Option<(u64, u64)> {
-    let (index, term) = entry.split_once('@')?;
-    Some((index.parse().ok()?, term.parse().ok()?))
-}
 
 /// Applied log of a node, described by its last entry and the first entry of each term.
 pub struct Log<'a> {
@@ -39,11 +34,11 @@ impl<'a> Log<'a> {
     fn new(log: &'a AppliedLog) -> Option<Log<'a>> {
         Some(Log {
             node: &log.node,
-            last: parse(&log.applied)?,
+            last: parse_entry(&log.applied)?,
             begins: log
                 .terms
                 .iter()
-                .map(|entry| parse(entry))
+                .map(|entry| parse_entry(entry))
                 .collect::<Option<_>>()?,
         })
     }
@@ -57,7 +52,7 @@ impl<'a> Log<'a> {
     /// Returns whether this log, the longest at the end of the run, has an entry such as `5@3`. `None` if it does
     /// not show that.
     pub fn has(&self, entry: &str) -> Option<bool> {
-        match fate(parse(entry)?, self, false) {
+        match fate(parse_entry(entry)?, self, false) {
             Fate::Kept => Some(true),
             Fate::Lost => Some(false),
             Fate::Undecided => None,
@@ -67,7 +62,7 @@ impl<'a> Log<'a> {
     /// Compares with the newest term of the log, not with the entry that now has this index. That entry may be older,
     /// because a later leader can bring back entries of an earlier leader.
     pub(super) fn has_later_term(&self, entry: &str) -> bool {
-        parse(entry).is_none_or(|(_, term)| self.last.1 > term)
+        parse_entry(entry).is_none_or(|(_, term)| self.last.1 > term)
     }
 
     /// Returns the term of entry `index`. `None` if the log ends before it,
@@ -186,6 +181,7 @@ pub(super) fn check(
 }
 
 /// Leader of each term, and nodes that dropped each entry, as far as the nodes' logs show it.
+#[derive(Default)]
 struct Evidence<'a> {
     leaders: HashMap<u64, &'a str>,
     dropped: HashMap<&'a str, Vec<(String, u64)>>,
@@ -193,10 +189,7 @@ struct Evidence<'a> {
 
 impl<'a> Evidence<'a> {
     fn new(observations: &'a [Observation]) -> Evidence<'a> {
-        let mut evidence = Evidence {
-            leaders: HashMap::new(),
-            dropped: HashMap::new(),
-        };
+        let mut evidence = Evidence::default();
         for observation in observations {
             match observation {
                 Observation::Transition {
