@@ -52,6 +52,8 @@ pub struct Capabilities {
     pub variants: Vec<(String, String)>,
     /// Names of the programs of a node, if it has several.
     pub programs: Vec<String>,
+    /// True if a command loads old data, in place of the clients.
+    pub loads_in_bulk: bool,
     /// Time limits that it needs, unless flags set others.
     pub limits: TimeLimits,
     /// Time that it may take to recover after the last heal, beside that of a failover.
@@ -99,6 +101,7 @@ impl Default for Capabilities {
             settings: Vec::new(),
             variants: Vec::new(),
             programs: Vec::new(),
+            loads_in_bulk: false,
             limits: TimeLimits::default(),
             recovers_within: cluster::deployment::RECOVERY_BOUND,
             actions: Actions::new(),

@@ -62,6 +62,7 @@ pub(super) fn of(file: &Arc<File>) -> Capabilities {
     };
     let needs_hosts = super::advertised::is_used(&file.config);
     Capabilities {
+        loads_in_bulk: file.config.preload.is_some(),
         offered,
         problem_with_proxies: Asked::new(Box::new(move || {
             needs_hosts.then(crate::hosts::problem)?

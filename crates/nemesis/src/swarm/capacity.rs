@@ -15,7 +15,9 @@ use records::run::seen::{Seen, Undisturbed};
 /// Cores that a light load may cost.
 const LIGHT_CORES: f64 = 0.15;
 /// Limits of a light load. Below them, a short episode does too little for a verdict.
-const LIGHT: RangeInclusive<f64> = 100.0..=600.0;
+const LIGHT: RangeInclusive<f64> = 50.0..=600.0;
+/// Lowest rate at which a node that is absent for a moment misses many writes.
+const BRISK: f64 = 100.0;
 /// Limits of every rate. Above them, the check of the history would cost more than the database.
 pub(super) const RATES: RangeInclusive<f64> = 10.0..=5000.0;
 /// Share of an episode's time from which an overloaded machine explains its timeouts.
@@ -66,8 +68,17 @@ impl Capacity {
 
     /// Returns a rate at which nearly all operations get a definite answer, although faults take nodes away.
     pub(super) fn light(&self) -> f64 {
-        let affordable = self.served_by(LIGHT_CORES).unwrap_or_default();
-        let rate = affordable.clamp(*LIGHT.start(), *LIGHT.end());
+        self.light_from(*LIGHT.start())
+    }
+
+    /// Returns such a rate that leaves an absent node far behind, even if each operation costs much CPU time.
+    pub(super) fn brisk(&self) -> f64 {
+        self.light_from(BRISK)
+    }
+
+    fn light_from(&self, lowest: f64) -> f64 {
+        let affordable = self.served_by(LIGHT_CORES).unwrap_or(BRISK);
+        let rate = affordable.clamp(lowest, *LIGHT.end());
         self.limited(self.peak.map_or(rate, |peak| rate.min(peak / 3.0)))
     }
 
@@ -111,7 +122,8 @@ mod tests {
     fn a_slow_database_gets_less_load_and_a_fast_database_more() {
         let rates = [20.0, 150.0, 500.0, 3000.0, 50_000.0].map(|peak| with_peak(peak).light());
 
-        assert_eq!(rates, [10.0, 50.0, 100.0, 300.0, 600.0]);
+        assert_eq!(rates, [10.0, 50.0, 50.0, 300.0, 600.0]);
+        assert_eq!(with_peak(500.0).brisk(), 100.0);
         assert_eq!(with_peak(3000.0).heavy(0.5), 1000.0);
         assert_eq!(with_peak(200.0).heavy(2.0), 160.0);
         assert_eq!(Capacity::default().light(), 100.0);

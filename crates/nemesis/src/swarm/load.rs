@@ -139,6 +139,7 @@ impl Swarm {
                 ..light
             },
             Load::Writes => Clients {
+                rate: capacity.brisk(),
                 reads: Some(10),
                 ..light
             },

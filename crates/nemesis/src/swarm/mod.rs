@@ -69,6 +69,8 @@ pub struct Swarm {
     pub varied: Varied,
     /// What the clients can do beyond their verbs.
     pub features: Features,
+    /// True if a command loads old data, in place of the clients.
+    pub loads_in_bulk: bool,
     /// True if its episodes can save crash states.
     pub saves_states: bool,
     /// True if voters can become learners.

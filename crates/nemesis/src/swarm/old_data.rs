@@ -17,7 +17,7 @@ use records::run::old_data::{BYTES_OF_KEY, Effort, Preload};
 /// The possible numbers of keys. With finer steps, each new estimate would replace the copy. The largest number gives indexes
 /// several levels.
 const KEYS: [u32; 7] = [100, 300, 1000, 3000, 10_000, 30_000, 100_000];
-/// Longest loading of many keys. A few keys get a fifteenth of that, because a loading takes the CPUs from all other episodes.
+/// Longest loading of many keys. A few keys get a thirtieth of that, because all nodes must also read them twice.
 const LONGEST_LOADING: Duration = Duration::from_secs(30);
 /// Number of episodes that begin with one copy. They all have the same settings.
 const USES_OF_COPY: u32 = 6;
@@ -102,11 +102,12 @@ impl Swarm {
         self.given.contains("preload") || row.is_some_and(|row| row.deck.data == Data::ManyKeys)
     }
 
-    /// Until a loading is measured, a key counts as one operation, although clients load several keys at once.
+    /// Until a loading is measured, a key counts as one operation, and a command is taken to be ten times as fast.
     fn keys_per_second(&self, value_size: usize) -> f64 {
         let capacity = &self.profile.capacity;
-        let measured = self.old_data.keys_per_second.or(capacity.peak());
-        measured.unwrap_or(capacity.light()) / weight(value_size)
+        let by_clients = capacity.peak().unwrap_or(capacity.light());
+        let guess = by_clients * if self.loads_in_bulk { 10.0 } else { 1.0 };
+        self.old_data.keys_per_second.unwrap_or(guess) / weight(value_size)
     }
 
     /// Picks the old data of an episode. The swarm has the time `left` for all its episodes.
@@ -125,15 +126,15 @@ impl Swarm {
             return;
         }
 
-        // Most bugs need no old data, and show sooner without it.
-        let is_first = self.clusters_of(row) == 0;
+        // Most bugs need no old data, and show sooner without it. So the clusters with the extreme settings get none.
+        let is_early = self.clusters_of(row) < 2;
         let (within, value_size) = match row.deck.data {
             Data::ManyKeys => {
                 let share = left / 100 * self.share_of(row.lane);
                 (LONGEST_LOADING.min(share / 4), 100)
             }
-            Data::Any if !is_first && rng.random() => {
-                (LONGEST_LOADING / 15, plan.stimulus.load.value_size)
+            Data::Any if !is_early && rng.random() => {
+                (LONGEST_LOADING / 30, plan.stimulus.load.value_size)
             }
             Data::Any | Data::Small | Data::BeyondPage => return,
         };

@@ -245,6 +245,17 @@ fn tasks_soon_run_on_a_copy_of_many_keys() {
 }
 
 #[test]
+fn a_command_that_loads_old_data_gives_the_first_tasks_the_most_keys() {
+    let mut swarm = surveyed(&[1]);
+    swarm.loads_in_bulk = true;
+
+    let mut episodes = night(&mut swarm, 10).into_iter();
+    let first = episodes.find(|episode| episode.row.deck.data == Data::ManyKeys);
+    let preload = first.unwrap().plan.stimulus.load.preload;
+    assert_eq!(preload.unwrap().keys, 100_000);
+}
+
+#[test]
 fn the_first_clusters_of_a_deck_take_the_extreme_values() {
     let words = |text: &str| Vec::from_iter(text.split(' ').map(String::from));
     let mut swarm = surveyed(&[3]);

@@ -59,12 +59,11 @@ impl Night {
         let total_s: f64 = self.records.iter().map(seconds).sum();
 
         let is_costly = |finding: &&Finding| {
-            let cost_s: f64 = finding
-                .records()
-                .into_iter()
-                .map(|position| seconds(&self.records[position]))
-                .sum();
-            cost_s > COSTLY * total_s
+            let runs = finding.records();
+            let cost_s: f64 = runs.iter().map(|run| seconds(&self.records[*run])).sum();
+
+            // In a short swarm, a single episode is a large share of the time.
+            runs.len() > 1 && cost_s > COSTLY * total_s
         };
         let avoidance = |finding: &Finding| {
             Some(Avoidance {

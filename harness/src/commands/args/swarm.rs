@@ -122,6 +122,7 @@ pub fn of(
         white_box: system.capabilities().white_box,
         varied: system.capabilities().varied.clone(),
         features: *can.features,
+        loads_in_bulk: system.capabilities().loads_in_bulk,
         templates: can.templates.clone(),
         saves_states: !args.no_crash_states
             && nemesis::crash_states::problem_with(system, sandbox).is_none(),
