@@ -63,7 +63,8 @@ pub fn pinning(worker: usize, nodes: u16) -> Pinning {
     }
 }
 
-/// Executes operations until the channel `jobs` closes. `own` is the client of this worker, unless all its jobs name their node.
+/// Executes operations until the channel `jobs` closes. `own` is the client of this worker. Without it, the worker starts
+/// a client for its first job that names no node.
 pub async fn run(
     worker: usize,
     pinning: Pinning,
@@ -95,10 +96,12 @@ pub async fn run(
                 .prepare()
                 .await;
         }
-        let client = borrowed
-            .as_mut()
-            .or(own.as_mut())
-            .expect("a worker without a client gets only jobs that name their node");
+        if borrowed.is_none() && own.is_none() {
+            let client = cluster.deployment().client(pinning, timeout);
+            own.insert(client).prepare().await;
+        }
+        let client = borrowed.as_mut().or(own.as_mut());
+        let client = client.expect("the worker has just started a client");
         debug!("worker {worker} request to {}: {:?}", client.node(), job.op);
         let recorded = cluster
             .recording()
