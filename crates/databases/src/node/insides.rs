@@ -14,6 +14,17 @@ use records::faults::{Capability, Facts};
 /// Shortest election timeout of a node without that flag.
 const USUAL_ELECTION_TIMEOUT: Duration = Duration::from_millis(150);
 
+/// Flags with which the store commits fewer writes than a heavy load sends, or than a light load sends over links with
+/// latency. Its backlog then grows until every write times out.
+const THROTTLES: [&str; 4] = [
+    "--max-batch-entries=1",
+    "--max-batch-bytes=64",
+    "--max-inflight=1",
+    "--snapshot-every=1",
+];
+/// With this flag, a snapshot takes so many messages that a node may not catch up in time. Only the simulator has that time.
+const TINY_CHUNKS: &str = "--snapshot-chunk-bytes=64";
+
 /// Returns the shortest election timeout that these flags set.
 fn election_timeout(flags: &[String]) -> Option<Duration> {
     let range = (flags.iter()).find_map(|flag| flag.strip_prefix("--election-timeout="))?;
@@ -60,11 +71,16 @@ impl WhiteBox for Insides {
             return varied::flags(&varied::of_groups(scenario_flags::FLAGS, given, rng), rng);
         }
 
-        // The store is known to stand still without its protections.
+        let tests_service = faults.iter().any(|fault| fault.tests_service);
+        let needs_throughput = tests_service || faults.is_empty();
+
         let mut flags = varied::flags(given, rng);
-        if faults.iter().any(|fault| fault.tests_service) {
-            flags.retain(|flag| given.contains(flag) || !built_in::voids_liveness(flag));
-        }
+        flags.retain(|flag| {
+            // The store is known to stand still without its protections.
+            let stands_still = tests_service && built_in::voids_liveness(flag);
+            let falls_behind = needs_throughput && THROTTLES.contains(&flag.as_str());
+            given.contains(flag) || !(stands_still || falls_behind || flag == TINY_CHUNKS)
+        });
         flags
     }
 
