@@ -6,7 +6,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, SliceRandom as _};
 
-use super::lanes::{Load, Nodes, Row};
+use super::lanes::{Data, Load, Nodes, Row};
 use super::{Swarm, cards, one, varied};
 use crate::crash_states;
 use crate::faults::Parse as _;
@@ -70,7 +70,7 @@ impl Swarm {
         self.pick_cluster(row, plan, rng);
 
         let failover = self.fit_limits(plan, rng);
-        plan.stimulus.time = self.length(row, failover, rng).min(longest);
+        plan.stimulus.time = self.length(row, failover, longest, rng).min(longest);
         plan.stimulus.interval = self.interval(row, failover, plan.stimulus.time, rng);
 
         self.deal_hand(row, failover, plan, rng);
@@ -93,7 +93,11 @@ impl Swarm {
         }
 
         let number = self.clusters_of(row);
-        varied::pick(&self.varied, number, plan, rng);
+
+        // Tiny buffers and constant snapshots would leave a heavy load few operations, so its largest values come first.
+        let is_swapped = row.deck.load == Load::Heavy && number < 2;
+        let turn = if is_swapped { 1 - number } else { number };
+        varied::pick(&self.varied, turn, plan, rng);
         if let Some(white_box) = self.white_box {
             let faults = Vec::from_iter(self.decks[row.key()].iter().map(FaultSpec::facts));
             let mut flags = white_box.draw_flags(&faults, &plan.node_flags(), rng);
@@ -150,13 +154,20 @@ impl Swarm {
 
     /// Returns the length of an episode. The first clusters of a deck are short, so that every deck soon has a verdict and a
     /// measured cost. Half of the later clusters stay short too, because each new cluster has a first start and other settings.
-    fn length(&self, row: Row, failover: Duration, rng: &mut StdRng) -> Duration {
+    fn length(&self, row: Row, failover: Duration, left: Duration, rng: &mut StdRng) -> Duration {
         if let Some(given) = self.episode {
             return given;
         }
 
         let needs_failovers = row.deck.load != Load::Heavy;
-        let shortest = self.profile.shortest(failover * u32::from(needs_failovers));
+        let mut shortest = self.profile.shortest(failover * u32::from(needs_failovers));
+
+        // Many keys take long to load, to read and to check, however short the episode is.
+        if row.deck.data == Data::ManyKeys {
+            let share = left / 100 * self.share_of(row.lane);
+            shortest = shortest.max(LONGEST.min(share / 2));
+        }
+
         let grown = shortest.saturating_mul(1 + self.clusters_of(row));
         whole_seconds((grown.min(LONGEST) / one([1, 2], rng)).max(shortest))
     }

@@ -148,7 +148,8 @@ impl Swarm {
         let needed = self.next_row().map_or_default(|row| self.cores_of(row));
 
         // Half of the next episode may exceed the limit. Otherwise a machine that carries few episodes would stay far below it.
-        let fits = taken + needed / 2.0 <= self.own_cores();
+        // The estimates are averages, so they cannot show that several episodes have their peaks at this moment.
+        let fits = taken + needed / 2.0 <= self.own_cores() && needed / 2.0 <= idle_cpus;
 
         // An estimate can be too high, as while a cluster waits out a failed recovery.
         let reserve = cores() as f64 * (1.0 - BUSY);

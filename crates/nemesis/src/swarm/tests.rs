@@ -340,10 +340,11 @@ fn most_episodes_avoid_the_fault_of_a_known_bug() {
 #[test]
 fn episodes_begin_until_their_expected_cores_fill_the_machine() {
     let mut swarm = surveyed(&[3]);
-    let long_ago = Duration::from_secs(10);
+    // The load of the last episode does not show yet, so only the estimates count.
+    let since = Duration::from_secs(2);
 
     let mut going = 0;
-    while swarm.has_room(going, long_ago, 0.0) {
+    while swarm.has_room(going, since, 64.0) {
         let plan = swarm.plan(going as u64, &base());
         swarm.begins(&swarm.next_deck().unwrap(), &plan);
         going += 1;
@@ -358,4 +359,7 @@ fn episodes_begin_until_their_expected_cores_fill_the_machine() {
         !swarm.has_room(1, Duration::ZERO, 64.0),
         "starts are staggered"
     );
+
+    swarm.shares.running.clear();
+    assert!(swarm.has_room(1, since, 64.0) && !swarm.has_room(1, since, 0.0));
 }
