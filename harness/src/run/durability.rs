@@ -8,7 +8,7 @@ use sandbox::{disk, isolation};
 use cluster::Cluster;
 use cluster::disks::outside::Sampler;
 use nemesis::{faults, support};
-use records::plan::{CrashModel, Plan};
+use records::plan::{Cadence, CrashModel, Plan};
 use records::result::not_tested::NotTested;
 use records::run::run_end::RunEnd;
 
@@ -19,7 +19,11 @@ pub(super) fn watch(plan: &Plan, cluster: &Arc<Cluster>) -> Option<Sampler> {
         && support::may_cut_power(plan)
         && databases::built_in_of(plan).is_none()
         && !plan.runs_one_program();
-    is_needed.then(|| Sampler::start(cluster))
+
+    // All episodes of a swarm run the same program, so together they take enough samples.
+    let is_episode = plan.stimulus.cadence == Cadence::Deck;
+    let rest = if is_episode { 200 } else { 50 };
+    is_needed.then(|| Sampler::start(cluster, rest))
 }
 
 /// Adds what the power losses of a run and of its crash states have missed.

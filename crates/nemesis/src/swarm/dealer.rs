@@ -109,6 +109,12 @@ impl Swarm {
         self.positions.of(&key) + hands.filter(|hand| hand.keys.contains(&key)).count() as u32
     }
 
+    /// Returns true if no episode has played some card of a deck to its end.
+    pub(super) fn has_unplayed_card(&self, row: Row) -> bool {
+        let mut keys = self.cards_of(row).map(|card| key(row, &cards::name(card)));
+        keys.any(|key| self.positions.of(&key) == 0)
+    }
+
     /// Returns the number of clusters that a deck has had, also in earlier nights.
     pub(super) fn clusters_of(&self, row: Row) -> u32 {
         let running = self.shares.running.values();

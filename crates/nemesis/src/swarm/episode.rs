@@ -94,10 +94,10 @@ impl Swarm {
 
         let number = self.clusters_of(row);
 
-        // Tiny buffers and constant snapshots would leave a heavy load few operations, so its largest values come first.
-        let is_swapped = row.deck.load == Load::Heavy && number < 2;
-        let turn = if is_swapped { 1 - number } else { number };
-        varied::pick(&self.varied, turn, plan, rng);
+        // Tiny buffers or a slow kind of index would leave a heavy load few operations, so its first cluster has the defaults.
+        if let Some(turn) = number.checked_sub((row.deck.load == Load::Heavy).into()) {
+            varied::pick(&self.varied, turn, plan, rng);
+        }
         if let Some(white_box) = self.white_box {
             let faults = Vec::from_iter(self.decks[row.key()].iter().map(FaultSpec::facts));
             let mut flags = white_box.draw_flags(&faults, &plan.node_flags(), rng);

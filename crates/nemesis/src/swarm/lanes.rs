@@ -26,6 +26,8 @@ pub(super) struct Deck {
     name: &'static str,
     /// Its parts of the lane's CPU time.
     pub(super) parts: u32,
+    /// Its further parts, until each of its cards has been played once. The other decks get that time back later.
+    pub(super) advance: u32,
     /// `None` if its clusters get no fault. Its cards are then the workloads.
     pub(super) cards: Option<Cards>,
     pub(super) load: Load,
@@ -80,6 +82,7 @@ pub(super) enum Data {
 const USUAL: Deck = Deck {
     name: "",
     parts: 2,
+    advance: 0,
     cards: None,
     load: Load::Light,
     nodes: Nodes::Several,
@@ -111,6 +114,8 @@ pub(super) static LANES: [Lane; 3] = [
             },
             Deck {
                 name: "scenarios",
+                // Each card is a hard case of its own, so even a short swarm should play them all.
+                advance: 4,
                 cards: Some(cards::scenarios),
                 ..USUAL
             },

@@ -75,7 +75,9 @@ impl Swarm {
         let mut rows = Vec::from_iter(lane.rows().filter(|row| self.applies(*row)));
         rows.sort_by_key(|row| self.clusters_of(*row));
         least(rows.into_iter(), |row| {
-            self.shares.cpu_s(row) / f64::from(row.deck.parts)
+            let is_due = row.deck.advance > 0 && self.has_unplayed_card(row);
+            let advance = row.deck.advance * u32::from(is_due);
+            self.shares.cpu_s(row) / f64::from(row.deck.parts + advance)
         })
     }
 

@@ -14,9 +14,8 @@ use crate::Cluster;
 use records::node::NodeId;
 use stdx::sync::lock;
 
-/// Shortest pause between two samples, and the pause as a multiple of the time that a sample took.
+/// Shortest pause between two samples.
 const SAMPLE_EVERY: Duration = Duration::from_millis(40);
-const REST: u32 = 50;
 /// Shortest time between two searches of the directories that a node names.
 const SEARCH_EVERY: Duration = Duration::from_millis(500);
 /// A node that acknowledges no write itself, such as a follower, has finished its start this long after its first answer.
@@ -28,8 +27,9 @@ pub struct Sampler {
 }
 
 impl Sampler {
-    /// Starts the thread. A sample can wait for a stalled process, so no task may take it.
-    pub fn start(cluster: &Arc<Cluster>) -> Sampler {
+    /// Starts the thread, which pauses `rest` times as long as a sample took. A sample can wait for a stalled process, so no
+    /// task may take it.
+    pub fn start(cluster: &Arc<Cluster>, rest: u32) -> Sampler {
         let (alive, dropped) = mpsc::channel();
         let mut places = Places::of(&cluster.addresses);
         let cluster = Arc::downgrade(cluster);
@@ -44,7 +44,7 @@ impl Sampler {
                 for node in cluster.nodes() {
                     sample(&cluster, node, &mut lives, &mut places);
                 }
-                pause = (began.elapsed() * REST).clamp(SAMPLE_EVERY, STARTED_WITHIN);
+                pause = (began.elapsed() * rest).clamp(SAMPLE_EVERY, STARTED_WITHIN);
             }
         });
         Sampler { _alive: alive }
