@@ -61,10 +61,12 @@ impl Locker {
     pub(super) fn prepare(&mut self, wants_lock: bool) {
         self.wants_lock = wants_lock;
         self.candidate.node = self.candidate.node % self.nodes + 1;
+
+        // A client holds one lock at a time, so the rival needs another node than the owner.
         self.task = match self.owner {
+            Some(owner) if !wants_lock || owner.node == self.candidate.node => Task::Release,
             _ if wants_lock => Task::Acquire,
-            Some(_) => Task::Release,
-            None => Task::Renew,
+            _ => Task::Renew,
         };
     }
 

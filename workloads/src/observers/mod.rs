@@ -288,7 +288,7 @@ impl Observers {
                 "write" | "delete" if event.key.as_deref().is_some_and(lasting::is_key) => {
                     self.newest_key.clone_from(&event.key);
                 }
-                "keep-alive" => self.are_renewals_logged |= event.entry.is_some(),
+                "keep-alive" | "renew" => self.are_renewals_logged |= event.entry.is_some(),
                 _ => {}
             }
         }
