@@ -12,7 +12,7 @@ use checker::{Event, Kind, Process};
 use recording::{Answer, Mark, Reply};
 use serde_json::json;
 use smol_str::{SmolStr, ToSmolStr};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 use workloads::{Context, Generator, Next, Op, ReadWriteTxn, Request};
 
 use crate::run::histogram::Histogram;
@@ -35,12 +35,17 @@ const MOST_DEBT: Duration = Duration::from_millis(20);
 /// and so meet no race and fill no batch. Bursts also cost less CPU time.
 const BURSTS_MS: [u64; 5] = [0, 45, 10, 0, 30];
 
+/// Further time for which the interpreter may sleep until the next operation. At a low rate, it must still notice a stop.
+const LONGEST_GAP: Duration = Duration::from_millis(100);
+
 /// Phase of a run: one source of operations for all workers.
 pub struct Phase {
     /// Source of the operations.
     pub generator: Box<dyn Generator>,
     /// Time after which no operation begins; `None` to continue until the generator is done.
     pub until: Option<Instant>,
+    /// No operation begins once this is true.
+    pub stopped: Option<watch::Receiver<bool>>,
     /// Highest number of operations that begin per second; 0 for no limit.
     pub rate: f64,
     /// True if operations begin at the times that the rate sets, as soon as a client is free. False if
@@ -237,7 +242,8 @@ impl Interpreter {
             }
             // Wake every 20 ms even if nothing happens, to flush the file and to notice
             // that `until` has passed.
-            let wake = slot.unwrap_or_else(|| Instant::now() + Duration::from_millis(20));
+            let latest = Instant::now() + Duration::from_millis(20);
+            let wake = slot.map_or(latest, |slot| slot.min(latest + LONGEST_GAP));
             tokio::select! {
                 biased;
                 Some(done) = done.recv() => self.complete(done),
@@ -280,7 +286,11 @@ impl Interpreter {
             self.dispatch_orders(&mut phase);
         }
 
-        let mut over = phase.until.is_some_and(|until| Instant::now() >= until);
+        let mut over = phase.until.is_some_and(|until| Instant::now() >= until)
+            || phase
+                .stopped
+                .as_ref()
+                .is_some_and(|stopped| *stopped.borrow());
         if !over && !phase.is_final {
             self.dispatch_observers(&mut phase);
         }

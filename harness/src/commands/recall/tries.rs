@@ -205,7 +205,7 @@ impl Observer for Search<'_> {
         job.options.plan.stimulus.stop_on_evidence = self.so_far.inside_s.is_none();
     }
 
-    fn ended(&mut self, _: &Job, record: Record, outcome: &Outcome) -> Result<(), Error> {
+    fn ended(&mut self, _: &Job, mut record: Record, outcome: &Outcome) -> Result<(), Error> {
         let directory = &outcome.folder;
         if self.so_far.episodes == 0 && !record.has_worked() && !outcome.interrupted {
             stdout::complain(&format!(
@@ -214,11 +214,6 @@ impl Observer for Search<'_> {
                 record.sentence
             ));
             return Ok(());
-        }
-
-        if self.goal.is_planted() && record.worked_s > self.budget.as_secs_f64() {
-            self.so_far.episodes += 1;
-            return files::remove(directory).map_err(|error| cannot_write(directory, &error));
         }
 
         // Such an episode stays on the disk, because its failure is a false alarm or a real bug of the node.
@@ -230,6 +225,10 @@ impl Observer for Search<'_> {
                 directory.display()
             ));
             return Ok(());
+        }
+
+        if self.goal.is_planted() && record.worked_s > self.budget.as_secs_f64() {
+            record.failures.clear();
         }
 
         let before = self.so_far.findings.len();

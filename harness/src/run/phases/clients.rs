@@ -221,8 +221,8 @@ impl Clients {
         let Some(load) = self.load.get() else {
             return oneshot::channel().1;
         };
-        let inner = Box::new(Shared(load.clone()));
-        self.begin(Box::new(Stoppable { inner, stopped }), until, pace, false)
+        let generator = Box::new(Shared(load.clone()));
+        self.begin(generator, until, Some(stopped), pace, false)
     }
 
     /// Executes all operations of a generator as final reads, without a rate limit.
@@ -241,7 +241,9 @@ impl Clients {
             ledger: (!is_final).then(|| self.ledger.clone()),
             earlier_events: self.earlier_events,
         });
-        let _ = self.begin(generator, None, Pace::Unlimited, is_final).await;
+        let _ = self
+            .begin(generator, None, None, Pace::Unlimited, is_final)
+            .await;
     }
 
     /// Hands a phase to the interpreter. The result is ready when that phase is over, and no operation is open.
@@ -249,6 +251,7 @@ impl Clients {
         &self,
         generator: Box<dyn Generator>,
         until: Option<Instant>,
+        stopped: Option<watch::Receiver<bool>>,
         pace: Pace,
         is_final: bool,
     ) -> oneshot::Receiver<()> {
@@ -261,6 +264,7 @@ impl Clients {
         let _ = self.phases.send(Phase {
             generator,
             until,
+            stopped,
             rate,
             is_open: matches!(pace, Pace::OpenLoop),
             is_final,

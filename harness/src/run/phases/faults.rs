@@ -223,7 +223,7 @@ impl Faults<'_> {
         }
     }
 
-    /// Lets the clients work for as long as the faults last, which may be beyond `until`, and a little longer.
+    /// Lets the clients work for as long as the faults last, and at least for the time [`TAIL`] beyond `until`.
     async fn run_load(
         &self,
         inject: impl Future<Output = ()>,
