@@ -252,7 +252,7 @@ const BUGS: &[Bug] = &[
     bug("etcd", ["3.4.23", "3.5.0"], "power-loss", Shows::FirstStart(
         "exited with 2", "invalid freelist page: N, page type is unknown<N>, in bbolt.(*freelist).read"))
         .damaging("member/snap/db"),
-    bug("etcd", ["3.4.23", "3.5.0"], "kill", Shows::Symptom(
+    bug("etcd", ETCD, "kill", Shows::Symptom(
         Class::NoRecovery, "recovery", "no restart after a crash in the first start: a node does not answer")).alone(),
     bug("etcd", ["3.4.23", "3.5.0"], "disk-error", LOSS)
         .damaging("member/wal/0000000000000000-0000000000000000.wal").by_failed_sync(),
