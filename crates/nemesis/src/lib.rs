@@ -563,6 +563,7 @@ impl Nemesis {
         if let (Some(leader), Some(effect)) = (leader, &mut injection.effect)
             && self.waits_for_failover(settings)
             && has_outlasted
+            && cluster.nodes().len() > 1
             && cluster.members().leader().is_none_or(|now| now == leader)
         {
             let seconds = self.limits.failover().as_secs_f64();
