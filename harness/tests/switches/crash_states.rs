@@ -119,12 +119,17 @@ fn the_flag_is_refused_where_no_copy_can_start() {
 #[test]
 #[ignore = "a live run"]
 fn live_copies_go_on_after_a_known_power_loss_and_it_excuses_no_kill() {
-    let entry = "[[known]]\nclass = 'lost-write'\nneeds = ['power-loss']\nreason = 'no sync'";
+    // A power loss after a kill can also take back a value that only a read has shown.
+    let entries = [
+        "class = 'lost-write'",
+        "class = 'anomaly'\nwhat_pattern = '.'",
+    ]
+    .map(|symptom| format!("[[known]]\n{symptom}\nneeds = ['power-loss']\nreason = 'no sync'\n"));
     let flags = FLAGS.replace("--time 1", "--time 4") + " --known known.toml";
 
     for (switch, code) in [("no-sync", 0), ("forgets", 1)] {
         let store = store(switch, "");
-        fs::write(store.path().join("known.toml"), entry).unwrap();
+        fs::write(store.path().join("known.toml"), entries.concat()).unwrap();
         run(store.path(), &flags).expect(code, &["XX crash-states"]);
     }
 }
@@ -169,7 +174,7 @@ fn live_a_slow_check_leaves_time_for_the_other_states() {
 #[test]
 #[ignore = "a live run"]
 fn live_a_store_without_leaders_is_read_before_the_one_node_with_the_write_starts() {
-    let flags = "--system db.toml --nodes 3 --nemesis none --crash-states --time 4 --rate 50 --concurrency 1";
+    let flags = "--system db.toml --nodes 3 --nemesis none --crash-states --time 8 --rate 50 --concurrency 1";
 
     for (switches, code, text) in [
         ("leaderless", 0, "crash-states:"),

@@ -408,7 +408,7 @@ fn valid_repeats_of_shards_add_up() {
 }
 
 #[test]
-fn only_a_confirmed_finding_that_costs_time_is_avoided() {
+fn only_a_confirmed_finding_that_recurs_and_costs_time_is_avoided() {
     let known = Known::default();
     let mut database = Database::broken(1.0, 1);
     let mut night = Night::default().with([Record {
@@ -418,6 +418,9 @@ fn only_a_confirmed_finding_that_costs_time_is_avoided() {
     assert_eq!(night.to_avoid(scripted::SYSTEM, &known), []);
 
     database.follow_up(&mut night, ALL);
+    assert_eq!(night.to_avoid(scripted::SYSTEM, &known), [], "one run");
+
+    night.add(database.sighting());
     let avoided = night.to_avoid(scripted::SYSTEM, &known);
     assert_eq!(avoided[0].needs.nodes, Some(1));
     assert_eq!(night.to_avoid("another", &known), []);
@@ -431,7 +434,7 @@ fn only_a_confirmed_finding_that_costs_time_is_avoided() {
 
     let sentence = night.avoidance_of(&night.findings[0], &known).unwrap();
     assert!(
-        sentence.ends_with("1 of 2 episodes left out clusters of 1 node or power-loss."),
+        sentence.ends_with("1 of 3 episodes left out clusters of 1 node or power-loss."),
         "{sentence}"
     );
 }
