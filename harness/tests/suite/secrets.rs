@@ -93,7 +93,8 @@ fn live_each_node_has_a_short_temporary_directory_until_the_run_ends() {
 #[test]
 #[ignore = "a live run"]
 fn live_the_debug_log_masks_a_secret() {
-    let suite = Suite::new("", &[("parallel_driver_write", "")]);
+    // Without that wait, the node would count as started if a busy machine delays its exit.
+    let suite = Suite::new("wait_for_setup = true", &[("parallel_driver_write", "")]);
     suite.script("server", "echo \"fatal: $PASSWORD was refused\"; exit 3");
 
     let said = suite.run(
