@@ -44,8 +44,8 @@ pub struct Phase {
     pub generator: Box<dyn Generator>,
     /// Time after which no operation begins; `None` to continue until the generator is done.
     pub until: Option<Instant>,
-    /// No operation begins once this is true.
-    pub stopped: Option<watch::Receiver<bool>>,
+    /// No operation begins once any of these signals is true.
+    pub stops: Vec<watch::Receiver<bool>>,
     /// Highest number of operations that begin per second; 0 for no limit.
     pub rate: f64,
     /// True if operations begin at the times that the rate sets, as soon as a client is free. False if
@@ -287,10 +287,7 @@ impl Interpreter {
         }
 
         let mut over = phase.until.is_some_and(|until| Instant::now() >= until)
-            || phase
-                .stopped
-                .as_ref()
-                .is_some_and(|stopped| *stopped.borrow());
+            || phase.stops.iter().any(|stop| *stop.borrow());
         if !over && !phase.is_final {
             self.dispatch_observers(&mut phase);
         }

@@ -10,7 +10,6 @@ use std::time::Duration;
 use checker::Valid;
 use serde_json::json;
 use tokio::sync::watch;
-use workloads::Generator;
 
 use crate::run::interpreter::Totals;
 use crate::run::progress::Progress;
@@ -101,25 +100,4 @@ pub async fn when_unwritable(stop: Arc<watch::Sender<bool>>, totals: Arc<Totals>
         tick(Duration::from_millis(200)).await;
     }
     let _ = stop.send(true);
-}
-
-/// Generator that ends when the run must stop.
-pub struct Stoppable {
-    /// Source of the operations until then.
-    pub inner: Box<dyn Generator>,
-    /// Becomes true when the run must stop.
-    pub stopped: watch::Receiver<bool>,
-}
-
-impl Generator for Stoppable {
-    fn next(&mut self, context: &workloads::Context) -> workloads::Next {
-        if *self.stopped.borrow() {
-            return workloads::Next::Done;
-        }
-        self.inner.next(context)
-    }
-
-    fn update(&mut self, event: &checker::Event) {
-        self.inner.update(event);
-    }
 }

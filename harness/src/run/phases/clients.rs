@@ -16,7 +16,6 @@ use super::{TAIL, Testbed};
 use crate::run::interpreter::{CallEvent, Interpreter, Phase, Totals};
 use crate::run::pacing::Shared;
 use crate::run::readers::Readers;
-use crate::run::stop::Stoppable;
 use crate::run::worker::{self, Done, Job};
 use cluster::deployment::Pinning;
 use cluster::health::orders::{READERS_PER_NODE, SPARE_WRITERS};
@@ -48,7 +47,7 @@ pub(in crate::run) struct Clients {
     ledger: Arc<Mutex<Ledger>>,
     outstanding: Arc<Mutex<Outstanding>>,
     /// It keeps its state from one phase to the next.
-    load: OnceLock<Arc<Mutex<Stoppable>>>,
+    load: OnceLock<Arc<Mutex<Followed>>>,
     stopped: watch::Receiver<bool>,
     /// Operations in a second that the plan asks for.
     rate: f64,
@@ -173,13 +172,10 @@ impl Clients {
 
     /// Sets the source of the load, once. Its writes enter the ledger.
     pub(in crate::run) fn set_load(&self, generator: Box<dyn Generator>) {
-        let load = Stoppable {
-            inner: Box::new(Followed {
-                inner: generator,
-                ledger: self.ledger.clone(),
-                outstanding: self.outstanding.clone(),
-            }),
-            stopped: self.stopped.clone(),
+        let load = Followed {
+            inner: generator,
+            ledger: self.ledger.clone(),
+            outstanding: self.outstanding.clone(),
         };
         self.load.get_or_init(|| Arc::new(Mutex::new(load)));
     }
@@ -191,9 +187,7 @@ impl Clients {
 
     /// Lets the load go on until a time. Returns when no operation is open.
     pub(in crate::run) async fn run_load(&self, until: Instant, pace: Pace) {
-        let _ = self
-            .start_load(Some(until), pace, self.stopped.clone())
-            .await;
+        let _ = self.start_load(Some(until), pace, None).await;
     }
 
     /// Lets the load go on for the time [`TAIL`], at the rate of the plan.
@@ -204,7 +198,7 @@ impl Clients {
     /// Lets the load go on for as long as `work` takes. Returns when no operation is open.
     pub(in crate::run) async fn run_load_during(&self, pace: Pace, work: impl Future<Output = ()>) {
         let (over, is_over) = watch::channel(false);
-        let is_finished = self.start_load(None, pace, is_over);
+        let is_finished = self.start_load(None, pace, Some(is_over));
 
         work.await;
         over.send_replace(true);
@@ -212,17 +206,19 @@ impl Clients {
     }
 
     /// Begins a phase of the load, if a load is set. The returned channel closes when no operation of the phase is open.
+    /// The phase ends at `until`, when `is_over` becomes true, or when the run must stop.
     fn start_load(
         &self,
         until: Option<Instant>,
         pace: Pace,
-        stopped: watch::Receiver<bool>,
+        is_over: Option<watch::Receiver<bool>>,
     ) -> oneshot::Receiver<()> {
         let Some(load) = self.load.get() else {
             return oneshot::channel().1;
         };
         let generator = Box::new(Shared(load.clone()));
-        self.begin(generator, until, Some(stopped), pace, false)
+        let stops = Vec::from_iter(is_over.into_iter().chain([self.stopped.clone()]));
+        self.begin(generator, until, stops, pace, false)
     }
 
     /// Executes all operations of a generator as final reads, without a rate limit.
@@ -242,7 +238,7 @@ impl Clients {
             earlier_events: self.earlier_events,
         });
         let _ = self
-            .begin(generator, None, None, Pace::Unlimited, is_final)
+            .begin(generator, None, Vec::new(), Pace::Unlimited, is_final)
             .await;
     }
 
@@ -251,7 +247,7 @@ impl Clients {
         &self,
         generator: Box<dyn Generator>,
         until: Option<Instant>,
-        stopped: Option<watch::Receiver<bool>>,
+        stops: Vec<watch::Receiver<bool>>,
         pace: Pace,
         is_final: bool,
     ) -> oneshot::Receiver<()> {
@@ -264,7 +260,7 @@ impl Clients {
         let _ = self.phases.send(Phase {
             generator,
             until,
-            stopped,
+            stops,
             rate,
             is_open: matches!(pace, Pace::OpenLoop),
             is_final,
