@@ -35,8 +35,8 @@ const MOST_DEBT: Duration = Duration::from_millis(20);
 /// and so meet no race and fill no batch. Bursts also cost less CPU time.
 const BURSTS_MS: [u64; 5] = [0, 45, 10, 0, 30];
 
-/// Further time for which the interpreter may sleep until the next operation. At a low rate, it must still notice a stop.
-const LONGEST_GAP: Duration = Duration::from_millis(100);
+/// Longest sleep of the interpreter. Even if no operation is due, it must flush the history and notice the end of a phase.
+const LONGEST_SLEEP: Duration = Duration::from_millis(20);
 
 /// Phase of a run: one source of operations for all workers.
 pub struct Phase {
@@ -240,10 +240,9 @@ impl Interpreter {
             if self.recorder.has_failed() {
                 self.totals.write_failed.store(true, Relaxed);
             }
-            // Wake every 20 ms even if nothing happens, to flush the file and to notice
-            // that `until` has passed.
-            let latest = Instant::now() + Duration::from_millis(20);
-            let wake = slot.map_or(latest, |slot| slot.min(latest + LONGEST_GAP));
+
+            let latest = Instant::now() + LONGEST_SLEEP;
+            let wake = slot.map_or(latest, |slot| slot.min(latest));
             tokio::select! {
                 biased;
                 Some(done) = done.recv() => self.complete(done),
