@@ -164,7 +164,7 @@ impl Swarm {
 
         // Many keys take long to load, to read and to check, however short the episode is.
         if row.deck.data == Data::ManyKeys {
-            let share = left / 100 * self.share_of(row.lane);
+            let share = self.time_for(row.lane, left);
             shortest = shortest.max(LONGEST.min(share / 2));
         }
 

@@ -130,7 +130,7 @@ impl Swarm {
         let is_early = self.clusters_of(row) < 2;
         let (within, value_size) = match row.deck.data {
             Data::ManyKeys => {
-                let share = left / 100 * self.share_of(row.lane);
+                let share = self.time_for(row.lane, left);
                 (LONGEST_LOADING.min(share / 4), 100)
             }
             Data::Any if !is_early && rng.random() => {

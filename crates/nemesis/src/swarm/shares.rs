@@ -86,13 +86,18 @@ impl Swarm {
     }
 
     /// Returns the percent of the CPU time that a lane gets.
-    pub(super) fn share_of(&self, lane: &Lane) -> u32 {
+    fn share_of(&self, lane: &Lane) -> u32 {
         let mut for_clusters = LANES.iter().filter(|lane| lane.share_alone == 0);
         if for_clusters.any(|lane| self.has_decks(lane)) {
             lane.share_in_cluster
         } else {
             lane.share_alone
         }
+    }
+
+    /// Returns a lane's share of the time `left` for all episodes.
+    pub(super) fn time_for(&self, lane: &Lane, left: Duration) -> Duration {
+        left / 100 * self.share_of(lane)
     }
 
     /// Returns the cores that this swarm may count on.
