@@ -241,7 +241,8 @@ impl Injector for PlannedSequence {
     }
 
     fn plan(view: &View, settings: &Settings, rng: &mut StdRng) -> Planned<Self> {
-        // The swarm's estimate comes from clusters with other timeouts.
+        // With too short a failover, waits would end before their events. `stage::failover` raises only the setting, and only
+        // in an aimed run. A sequence also raises `fails_over_within`, and does so in every run.
         let measured = view.behaviour.failover_time().unwrap_or_default();
         let failover = stage::failover(view, settings, rng).max(measured);
 
