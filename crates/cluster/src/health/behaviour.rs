@@ -1,4 +1,5 @@
-//! What the nodes of any database show: new kinds of log lines, the faults that they have met, and how long they need.
+//! Records observations that need no knowledge of the database: the kinds of log lines that nodes have printed, the kinds
+//! of faults that were injected, and the durations of restarts and failovers.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};

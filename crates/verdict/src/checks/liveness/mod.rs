@@ -196,7 +196,7 @@ pub(super) fn calm(run: &StoredRun) -> Option<Output> {
     judge(distinct(found), "")
 }
 
-/// Returns what the cluster owes its clients. `None` if the run has no recorded end.
+/// Returns the rule for when the cluster must serve clients. `None` if the run has no recorded end.
 fn duty(run: &StoredRun) -> Option<Duty> {
     let recovery = Duration::from_nanos(run.ending.as_ref()?.recovers_within_ns);
     let cuts_ns = records::faults::cuts_ns(&run.injections);
