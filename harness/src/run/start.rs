@@ -113,8 +113,10 @@ async fn until_ready(cluster: &Cluster, within: Duration) -> Result<(), Error> {
 
 /// Describes the wait for the setup record. `None` if it has come, or is not needed.
 fn for_setup(cluster: &Cluster) -> Option<String> {
-    (cluster.protocols().suite?.awaits_setup() && !cluster.sdk()?.is_set_up())
-.then(|| "the setup record, which no program has written (commands.wait_for_setup = false does without it)".into())
+    let is_awaited = cluster.protocols().suite?.awaits_setup() && !cluster.sdk()?.is_set_up();
+    let step = "the setup record, which no program has written \
+                (commands.wait_for_setup = false does without it)";
+    is_awaited.then(|| step.into())
 }
 
 /// Describes the wait for a leader. `None` if no node has come so far.
