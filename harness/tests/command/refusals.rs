@@ -22,6 +22,9 @@ fn what_makes_no_sense_is_refused_in_one_sentence() {
         &["partition", "no links"],
     );
     refused(&["list", "dreams"], 64, &["dreams"]);
+
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/Cargo.toml");
+    refused(&["shrink", file], 66, &["is a file", "results/latest"]);
 }
 
 #[test]

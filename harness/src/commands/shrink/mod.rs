@@ -36,8 +36,16 @@ const GRACE: Duration = Duration::from_secs(60);
 /// Shrinks a failed run. Returns exit code 0 if something smaller was found, and 2 if not.
 ///
 /// # Errors
-/// The run did not fail (exit code 64), it does not fail again (69), or runs cannot begin.
+/// The path has no run (exit code 66), the run did not fail (64), it does not fail again (69), or runs cannot begin.
 pub fn shrink(args: &ShrinkArgs) -> Result<RunVerdict, Error> {
+    if args.run.is_file() {
+        let text = format!(
+            "{} is a file: name the directory of a finding or of a failed run, such as results/latest",
+            args.run.display()
+        );
+        return Err(Error::new(exit::MISSING, text));
+    }
+
     let known = args
         .known
         .as_deref()
