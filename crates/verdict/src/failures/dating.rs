@@ -1,5 +1,7 @@
 //! Completes the nodes and the interval of each failure that operations of the history prove.
 
+use std::collections::HashSet;
+
 use checker::{History, Involved};
 
 use crate::failures::evidence::{Contradiction, Evidence, Proof};
@@ -120,6 +122,7 @@ fn first_miss(missing: &CheckFailure, all: &[CheckFailure]) -> Option<(Option<u6
     let last_seen_ns = missing.began_ns()?;
     let write = proof.facts.operations.first();
     let acknowledged_ns = write.and_then(|write| write.end_ns).unwrap_or(last_seen_ns);
+    let later_values = lost_values_since(proof, all);
 
     let witnesses = all.iter().filter_map(|witness| {
         let undone = witness
@@ -131,10 +134,27 @@ fn first_miss(missing: &CheckFailure, all: &[CheckFailure]) -> Option<(Option<u6
             && witness.began_ns() >= Some(acknowledged_ns)
             && witness.time.certain_ns >= Some(last_seen_ns);
         let wrong = undone.proof.wrong.as_ref().filter(|_| misses_write)?;
-        Some((witness.time.certain_ns, wrong))
+
+        // A register can go back twice. A reply with this write, or with one that replaced it, has missed only a later write.
+        let found = operations::value_found_by(&undone.proof, wrong);
+        let has_write = found.is_some_and(|value| later_values.contains(&value));
+        (!has_write).then_some((witness.time.certain_ns, wrong))
     });
 
     let (certain_ns, wrong) = witnesses.min_by_key(|(certain_ns, _)| *certain_ns)?;
     let is_earlier = certain_ns < missing.time.certain_ns.or(Some(u64::MAX));
     is_earlier.then(|| (certain_ns, wrong.clone()))
+}
+
+/// Returns the values of the write that this proof misses, and of the missing writes that can have followed it on its key.
+fn lost_values_since(proof: &Proof, all: &[CheckFailure]) -> HashSet<i64> {
+    let write = proof.facts.operations.first();
+    let since = write.map(|write| write.invoke).or(proof.facts.prefix_end);
+
+    all.iter()
+        .filter_map(CheckFailure::contradiction)
+        .flat_map(|found| &found.lost_writes)
+        .filter(|lost| proof.key.as_deref() == Some(lost.key.as_str()) && Some(lost.event) >= since)
+        .filter_map(|lost| lost.value.as_i64().or(lost.value[1].as_i64()))
+        .collect()
 }

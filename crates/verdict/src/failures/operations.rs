@@ -120,6 +120,13 @@ fn value_before(operation: &Involved) -> Option<&Value> {
     }
 }
 
+/// Returns the number that an operation of a proof found in its register.
+pub(super) fn value_found_by(proof: &Proof, operation: &Operation) -> Option<i64> {
+    let mut all = proof.facts.operations.iter();
+    let involved = all.find(|involved| involved.invoke == operation.invoke)?;
+    value_before(involved)?.as_i64()
+}
+
 /// Returns the value that its register certainly held when an operation took effect.
 fn value_after(operation: &Involved) -> Option<&Value> {
     match (operation.f.as_str(), operation.outcome.as_str()) {

@@ -4,6 +4,7 @@ use checker::{Event, Kind, Process};
 
 use super::*;
 use crate::checks::kept::join;
+use crate::failures::{Records, of_checks};
 use records::plan::replication::{AckGuarantee, Replication};
 use records::run::run_end::AppliedLog;
 
@@ -118,26 +119,60 @@ fn a_write_is_not_lost_if_an_interrupt_ended_the_wait_for_it() {
     assert!(verdict.summary.starts_with(text), "{}", verdict.summary);
 }
 
-#[test]
-fn a_vanished_register_counts_all_its_writes_and_explains_the_last_one() {
+/// Returns the history of a register, with an event in each second. The last operation is the final read.
+fn register(operations: &[(&str, Value)]) -> History {
     let mut events = Vec::new();
-    let mut run = |verb: &str, value: Value| {
+    for (position, (verb, value)) in operations.iter().enumerate() {
         for kind in [Kind::Invoke, Kind::Ok] {
             let index = events.len() as u64;
             events.push(Event {
                 time: std::time::Duration::from_secs(index),
                 key: Some("k".into()),
                 node: Some("n1".into()),
-                is_final: value.is_null(),
+                is_final: position + 1 == operations.len(),
                 ..Event::new(index, Process::Client(0), kind, verb, value.clone())
             });
         }
-    };
-    (1..=20).for_each(|value| run("write", json!(value)));
-    run("read", json!(20));
-    run("read", Value::Null);
+    }
+    History::new(events).unwrap()
+}
 
-    let history = History::new(events).unwrap();
+#[test]
+fn a_reply_with_a_write_or_with_its_successor_does_not_lack_that_write() {
+    let mut operations = Vec::from_iter((1..=4).map(|value| ("write", json!(value))));
+    operations.extend([("read", json!(3)), ("read", json!(1))]);
+    let history = register(&operations);
+
+    // The first read has missed only the write of 4.
+    let pair = [3, 4].map(|number| Involved::new(&history, number, true));
+    let proof = Proof::new(Some("k".into()), 9, pair.into());
+    let mut found = judge(&history, &ending(), Replication::Majority)
+        .failures()
+        .to_vec();
+    found.push(CheckFailure::anomaly(AnomalyKind::LostWrite, proof, ""));
+
+    let plan = crate::fixture::calm().plan;
+    let run = Records {
+        directory: std::path::Path::new(""),
+        plan: &plan,
+        ending: None,
+        injections: &[],
+        observations: &[],
+    };
+    let failures = of_checks(found, run, &history);
+
+    // The writes of 2 and 3 are missing only from the final read.
+    let detections = failures[0].detections[..3].iter();
+    let wrong = Vec::from_iter(detections.filter_map(|it| Some(it.wrong.as_ref()?.invoke)));
+    assert_eq!(wrong, [10, 10, 8]);
+}
+
+#[test]
+fn a_vanished_register_counts_all_its_writes_and_explains_the_last_one() {
+    let mut operations = Vec::from_iter((1..=20).map(|value| ("write", json!(value))));
+    operations.extend([("read", json!(20)), ("read", Value::Null)]);
+
+    let history = register(&operations);
     let verdict = judge(&history, &ending(), Replication::Majority);
     assert!(verdict.summary.starts_with("20 of 20 acknowledged writes"));
 
