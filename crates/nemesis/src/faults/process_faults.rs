@@ -178,6 +178,7 @@ pub(super) async fn end(
     }
     cluster.disks().lose_power(fault.id, node, loss)?;
     cluster.disks().hang(fault.id, node, false);
+    fault.step_log(cluster).note_power_loss(node);
     Ok(())
 }
 

@@ -21,10 +21,25 @@ pub struct OpenSteps {
     open: Vec<OpenStep>,
 }
 
+impl OpenSteps {
+    /// Lets the latest step that has killed a node speak of a power loss. A step ends all its nodes in the same way.
+    fn note_power_loss(&mut self, node: NodeId) {
+        let mut latest_first = self.open.iter_mut().rev();
+        if let Some(step) =
+            latest_first.find(|step| step.killed.contains(&node) && step.held.contains(&node))
+        {
+            step.record.description = format!("{} lost power", list(&step.held));
+            step.record.effect = Some(format!("cut the power of {}", list(&step.killed)));
+        }
+    }
+}
+
 struct OpenStep {
     record: StepRecord,
     /// The nodes that the step still keeps down, paused or stalled.
     held: Vec<NodeId>,
+    /// The nodes that were running until the step killed them.
+    killed: Vec<NodeId>,
     /// The links that the step disturbs, with their counters at its start.
     links: Option<(Vec<Link>, Counters)>,
 }
@@ -79,6 +94,7 @@ impl<'a> StepLog<'a> {
         steps.open.push(OpenStep {
             record,
             held: nodes.into(),
+            killed: Vec::new(),
             links: None,
         });
         StepNumber(Some(steps.count))
@@ -103,11 +119,20 @@ impl<'a> StepLog<'a> {
         } else {
             let step = self.begin_harm(Harm::Kill, nodes, "killed");
             self.note(step, Ok(format!("killed {}", list(&running))));
+            self.change(step, |open| open.killed = running);
         }
 
         // These harms end with the process.
         self.release(Harm::Pause, nodes);
         self.release(Harm::DiskStall, nodes);
+    }
+
+    /// Corrects the words of a kill, if the node has lost power as well. Under a control that keeps unsynced writes, it has not.
+    pub(super) fn note_power_loss(self, node: NodeId) {
+        let harms = self.cluster.harms_of(self.fault.id);
+        if harms.contains(&(node, Harm::PowerLoss)) {
+            lock(&self.fault.steps).note_power_loss(node);
+        }
     }
 
     /// Records a step that ends a harm to nodes. `state` follows "n2 was".
@@ -279,6 +304,29 @@ fn place_of(links: &[Link], all: &[(Link, Rule)]) -> (Vec<NodeId>, String) {
         return (Vec::from_iter(ends), each.join(", "));
     };
     (side, place)
+}
+
+#[test]
+fn a_kill_that_takes_the_power_is_recorded_as_a_power_loss() {
+    let kill = |nodes: &[NodeId]| OpenStep {
+        record: StepRecord {
+            description: format!("{} {} killed", list(nodes), was(nodes)),
+            ..StepRecord::default()
+        },
+        held: nodes.into(),
+        killed: nodes.into(),
+        links: None,
+    };
+    let mut steps = OpenSteps {
+        open: vec![kill(&[NodeId(1), NodeId(2)]), kill(&[NodeId(3)])],
+        ..OpenSteps::default()
+    };
+    steps.note_power_loss(NodeId(1));
+
+    let record = &steps.open[0].record;
+    assert_eq!(record.description, "n1 and n2 lost power");
+    assert_eq!(record.effect.as_deref(), Some("cut the power of n1 and n2"));
+    assert_eq!(steps.open[1].record.description, "n3 was killed");
 }
 
 #[test]

@@ -120,6 +120,7 @@ pub(super) fn finish(
             fault.step_log(cluster).begin_kill(&[node]);
             crashed = (cluster.processes().kill(fault.id, node))
                 .and_then(|_| cluster.disks().lose_power(fault.id, node, None));
+            fault.step_log(cluster).note_power_loss(node);
         }
     }
     for node in &fault.targets {
