@@ -12,7 +12,7 @@ use console::terminal::{self, Colour};
 use records::plan::Plan;
 use records::series::record::Record;
 use report::counted;
-use verdict::failures::Known;
+use verdict::failures::{Known, is_of_own_cluster};
 
 /// Most characters of an episode's line.
 const LONGEST: usize = 100;
@@ -114,10 +114,11 @@ fn trouble(plan: &Plan, record: &Record, known: &Known) -> String {
         return format!("{} ({})", record.sentence, faults(plan, record));
     };
 
-    // The episode's faults alone would look like the cause of what a copy has shown.
-    let place = match failure.circumstances.crash_state {
-        Some(_) => "crash state".into(),
-        None => faults(plan, record),
+    // The episode's faults alone would look like the cause of what only a copy has shown.
+    let place = if is_of_own_cluster(failure) {
+        faults(plan, record)
+    } else {
+        "crash state".into()
     };
     format!("{} ({place})", failure.symptom.title())
 }
@@ -173,7 +174,7 @@ mod tests {
     use verdict::findings::scripted::{failed, valid};
 
     #[test]
-    fn a_failure_of_a_copy_names_the_crash_state_and_not_the_faults() {
+    fn only_a_failure_of_copies_alone_names_the_crash_state_and_not_the_faults() {
         let mut plan = Plan::default();
         plan.stimulus.nemesis = vec!["partition".into()];
         let mut record = failed(Class::LostWrite, "");
@@ -181,6 +182,8 @@ mod tests {
 
         assert_eq!(line(&record), "an acknowledged write is lost (partition)");
 
+        let live = record.failures[0].detections[0].clone();
+        record.failures[0].detections[0].check_in_copy = Some("kept".into());
         record.failures[0].circumstances.crash_state = Some(Box::new(CrashState {
             number: 1,
             at_ns: 0,
@@ -196,6 +199,9 @@ mod tests {
             recorded: None,
         }));
         assert_eq!(line(&record), "an acknowledged write is lost (crash state)");
+
+        record.failures[0].detections.push(live);
+        assert_eq!(line(&record), "an acknowledged write is lost (partition)");
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub(super) fn files(kept: &CrashState, told: Option<&CrashState>) -> String {
         ));
     } else {
         parts.push(format!(
-            "Another run has shown the same failure after a simulated crash: {}. The directory {} has the files that this crash would have left.\n",
+            "A copy has also shown this failure, after a simulated crash: {}. The directory {} has the files that this crash would have left.\n",
             cell(&crashes(kept)),
             code(&files)
         ));

@@ -17,7 +17,7 @@ use records::plan::{CrashCommand, Spared};
 use records::result::account::Account;
 use records::run::crash_states::CrashState;
 use records::series::campaign::PICTURE;
-use verdict::failures::{Class, Failure, Symptom};
+use verdict::failures::{Class, Failure, Symptom, is_of_own_cluster};
 use verdict::findings::{Claim, Finding};
 
 /// All above this heading is proven, by the run or by experiments.
@@ -264,9 +264,7 @@ fn expectation(failure: &Failure) -> &'static str {
         (failure.account.as_ref()).is_some_and(|account| !account.setup.reads.is_linearizable());
 
     match failure.symptom.class {
-        Class::Crash | Class::Stuck | Class::NoRecovery
-            if failure.circumstances.crash_state.is_some() =>
-        {
+        Class::Crash | Class::Stuck | Class::NoRecovery if !is_of_own_cluster(failure) => {
             "After a crash, the database starts on its files and serves clients again."
         }
         Class::LostWrite => "A write that the database has acknowledged stays.",

@@ -81,6 +81,7 @@ fn run_with(states: &[CrashState]) -> Run {
     for (position, state) in states.iter().enumerate() {
         let mut failure = failed(Class::LostWrite, "").failures.remove(0);
         failure.detections[0].rank = Some(position);
+        failure.detections[0].check_in_copy = Some("kept".into());
         failure.circumstances.crash_state = Some(Box::new(state.clone()));
         run.failures.push(failure);
         run.detections.push(Detection {
@@ -234,12 +235,12 @@ fn a_bug_report_says_the_cause_once_and_tells_two_states_apart() {
     let report = markdown(&run_with(std::slice::from_ref(&proved)), &proved);
     assert_eq!(report.matches("is missing").count(), 1, "{report}");
     assert!(report.contains("ordeal --replay crash-states/7"));
-    assert!(!report.contains("Another run") && !report.contains("Suspected"));
+    assert!(!report.contains("has also shown") && !report.contains("Suspected"));
 
     let mut unproved = state("db", json!({"kind": "not-found"}));
     unproved.number = 8;
     let report = markdown(&run_with(&[unproved]), &proved);
-    assert!(report.contains("Another run") && report.contains("**Its cause:** An fsync"));
+    assert!(report.contains("has also shown") && report.contains("**Its cause:** An fsync"));
 }
 
 #[test]

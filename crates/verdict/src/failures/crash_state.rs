@@ -15,6 +15,9 @@ use records::run::copies::FlawKind;
 use records::run::crash_states::{Crash, CrashState, Moment};
 use records::run::observation::Harm;
 
+/// The usual name of the check that judges the copies.
+const CRASH_STATES: &str = "crash-states";
+
 impl CheckFailure {
     /// Turns a failure of a copy into a failure of the run that has the state. The symptom stays.
     #[must_use]
@@ -145,6 +148,15 @@ fn undone_by(state: &CrashState) -> BTreeSet<Undone> {
 
     let blamed = state.cause().map_or(&[][..], CrashCause::blamed_calls);
     blamed.iter().map(kind).collect()
+}
+
+/// Returns true if a run's own cluster has shown a failure. If a copy has shown the same symptom, the circumstances of the
+/// failure have a crash state all the same.
+pub fn is_of_own_cluster(failure: &Failure) -> bool {
+    // A journal drops the state of most detections, and earlier releases have stored no `check_in_copy`.
+    let mut detections = failure.direct_detections();
+    failure.circumstances.crash_state.is_none()
+        || detections.any(|it| it.check != CRASH_STATES && it.check_in_copy.is_none())
 }
 
 /// Returns true for a wrong output of `--dump`. All have one key, so only their files distinguish two bugs.

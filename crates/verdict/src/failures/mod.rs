@@ -52,7 +52,7 @@ pub use check_failure::CheckFailure;
 use check_failure::Interval;
 pub(crate) use circumstances::first_version;
 pub(crate) use crash_state::fault_of;
-pub use crash_state::{interrupted_files, is_wrong_dump};
+pub use crash_state::{interrupted_files, is_of_own_cluster, is_wrong_dump};
 pub(crate) use dating::date;
 pub use entry::Entry;
 pub(crate) use events::join;
