@@ -35,7 +35,7 @@ pub(super) fn plan(
 ) -> Result<Planned, Error> {
     records::Format::check_directory(directory)?;
     let known = args.ci.known.as_deref().map(Known::read).transpose()?;
-    let state = FailedState::find(directory, &known.unwrap_or_default())?;
+    let state = FailedState::find_for_replay(directory, &known.unwrap_or_default())?;
     let stored = stored_target(directory, state.as_ref())?;
     let given = &credentials::take_from_flags(&stored, args, given);
 

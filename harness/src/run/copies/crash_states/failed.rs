@@ -33,7 +33,7 @@ use records::series::campaign::FINDING;
 use stdx::files;
 use verdict::checks::catalogue;
 use verdict::checks::copies::FirstRun;
-use verdict::failures::{Failure, Known};
+use verdict::failures::{Failure, Known, is_of_own_cluster};
 
 /// The records from which the writes and the promises of a run follow.
 const OF_RUN: [&str; 6] = [
@@ -72,7 +72,7 @@ impl FailedState {
             .flatten();
         let mut places: Vec<PathBuf> = kept.map(|entry| entry.path()).collect();
         places.sort();
-        match state_of_verdict(directory, known) {
+        match deciding_failure(directory, known).map(|failure| failure.circumstances.crash_state) {
             Some(Some(state)) => places.insert(0, directory.join(state.files())),
             // The run's own cluster has failed, and only the whole test repeats that.
             Some(None) if !directory.join(FINDING).exists() => places.clear(),
@@ -111,6 +111,20 @@ impl FailedState {
             file,
             archive,
         }))
+    }
+
+    /// Finds the state on which a replay starts. A run whose own cluster has shown the failure has none, although a copy may have
+    /// shown the same symptom: the verdict speaks of that cluster, and the copy may have met another bug.
+    ///
+    /// # Errors
+    /// Exit code 65 if its record is damaged.
+    pub fn find_for_replay(directory: &Path, known: &Known) -> Result<Option<FailedState>, Error> {
+        let needs_whole_test = !directory.join(FINDING).exists()
+            && deciding_failure(directory, known)
+                .is_some_and(|failure| is_of_own_cluster(&failure));
+
+        let state = FailedState::find(directory, known)?;
+        Ok(state.filter(|state| !needs_whole_test || state.is(directory)))
     }
 
     /// Returns the directory with its files.
@@ -163,15 +177,11 @@ impl FailedState {
     }
 }
 
-/// Returns the state of the first failure of a run, if possible of one that no known entry excuses. `None` without a verdict that
-/// has failures.
-fn state_of_verdict(run: &Path, known: &Known) -> Option<Option<CrashState>> {
+/// Returns the first failure of a run, if possible one that no known entry excuses. `None` without a verdict that has failures.
+fn deciding_failure(run: &Path, known: &Known) -> Option<Failure> {
     let file: VerdictFile = records::read_json(&run.join(records::VERDICT)).ok()?;
-    let mut failures = file.failures.iter();
-    let failure = failures
-        .find(|failure| known.entry(failure).is_none())
-        .or(file.failures.first())?;
-    Some(failure.circumstances.crash_state.as_deref().cloned())
+    let failures = file.failures.into_iter();
+    failures.min_by_key(|failure| known.entry(failure).is_some())
 }
 
 /// Deletes all states of a run but these. An error only leaves files behind.
@@ -368,5 +378,72 @@ impl Copies<'_> {
             discard_others(directory, &[]);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use records::run::copies::Outcome;
+    use records::run::crash_states::{Crash, Moment};
+    use verdict::failures::Class;
+
+    fn write_verdict(run: &Path, failure: &Failure) {
+        let file = serde_json::json!({
+            "format": records::Format,
+            "valid": checker::Valid::No,
+            "exit_code": RunVerdict::Invalid,
+            "failures": [failure],
+            "verdicts": [],
+        });
+        records::write_json(&run.join(records::VERDICT), &file).unwrap();
+    }
+
+    fn has_state_to_replay(directory: &Path) -> bool {
+        matches!(
+            FailedState::find_for_replay(directory, &Known::default()),
+            Ok(Some(_))
+        )
+    }
+
+    #[test]
+    fn a_replay_of_a_run_starts_on_a_state_only_if_its_own_cluster_has_not_failed() {
+        let run = tempfile::tempdir().unwrap();
+        let state = CrashState {
+            number: 1,
+            at_ns: 0,
+            crash: Crash::PowerLoss,
+            moment: Moment::Reply {
+                key: "k1".into(),
+                value: Some(1),
+                durable_on: 0,
+                unsynced: None,
+            },
+            lost: Default::default(),
+            late_nodes: Vec::new(),
+            recorded: None,
+        };
+        let file = CrashStatesFile {
+            copies: vec![StartedState {
+                state: state.clone(),
+                result: Outcome::Read(Default::default()).into(),
+            }],
+            ..CrashStatesFile::default()
+        };
+        let saved = run.path().join(state.files());
+        fs::create_dir_all(saved.join(RECORDS)).unwrap();
+        records::write_json(&saved.join(RECORDS).join(records::CRASH_STATES), &file).unwrap();
+
+        let mut failure = Failure::example(Class::LostWrite, "");
+        let live = failure.detections[0].clone();
+        failure.detections[0].check_in_copy = Some("kept".into());
+        failure.circumstances.crash_state = Some(Box::new(state));
+        write_verdict(run.path(), &failure);
+        assert!(has_state_to_replay(run.path()));
+
+        failure.detections.push(live);
+        write_verdict(run.path(), &failure);
+        assert!(!has_state_to_replay(run.path()));
+        assert!(has_state_to_replay(&saved));
     }
 }
