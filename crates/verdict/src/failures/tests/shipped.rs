@@ -417,6 +417,8 @@ const BUGS: &[Bug] = &[
     bug("zookeeper", ["3.9.1", "3.9.2"], "kill", LOSS).after(TRUNCATED),
     bug("zookeeper:local-reads", ["3.9.1", "3.9.2"], "kill", LOSS).after(TRUNCATED),
     bug("zookeeper", ZOOKEEPER, "power-loss", LOSS).alone().damaging("version-2/log.1").after("First digest mismatch on txn: 72057594037927937"),
+    bug("zookeeper", ZOOKEEPER, "power-loss", Shows::Symptom(Class::Anomaly, "linearizable", "not linearizable"))
+        .alone().damaging("version-2/log.1").after("First digest mismatch on txn: 72057594037927937"),
     bug("zookeeper", ZOOKEEPER, "power-loss", Shows::Symptom(Class::Anomaly, "queue", "found nothing though something was in"))
         .alone().damaging("version-2/log.1"),
     bug("zookeeper", ZOOKEEPER, "disk-full", LOSS).after("\tat org.apache.zookeeper.server.persistence.FileTxnLog.append(FileTxnLog.java:306)"),
