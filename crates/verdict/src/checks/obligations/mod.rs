@@ -166,6 +166,13 @@ pub(super) fn decide(
     let cast = ending.map_or(&[][..], |ending| &ending.commands);
     let mut obligations = resolve(required(&run.plan, cast), answers);
 
+    // The replay of a crash state runs no load and no fault. Its records of those come from the run that left the state.
+    if ending.is_some_and(|ending| ending.replays_state) {
+        obligations.retain(|obligation| {
+            obligation.unmet().is_none() || !is_about_load_or_faults(&obligation.subject)
+        });
+    }
+
     // A store that reads nothing from its disk and then fails had no data elsewhere.
     if !failures.is_empty() {
         obligations.retain(|obligation| {
@@ -214,6 +221,19 @@ pub(super) fn decide_failed_start(error: RunVerdict, others: &[CheckFailure]) ->
         verdict,
         obligations: Vec::new(),
     }
+}
+
+fn is_about_load_or_faults(subject: &Subject) -> bool {
+    matches!(
+        subject,
+        Subject::Effect(_)
+            | Subject::AnyEffect
+            | Subject::Operations
+            | Subject::Operation(_)
+            | Subject::Conditions
+            | Subject::LoadMetFaults
+            | Subject::OutsideFailovers
+    )
 }
 
 fn worst_verdict(failures: &[CheckFailure]) -> Option<RunVerdict> {

@@ -97,6 +97,25 @@ fn a_run_is_valid_only_if_each_obligation_has_evidence_and_no_objection() {
 }
 
 #[test]
+fn the_replay_of_a_crash_state_needs_no_load_but_the_result_of_its_copy() {
+    let verdict = |replays_state: bool, lacking: Subject| {
+        let mut run = run();
+        let ending = run.ending.as_mut().unwrap();
+        ending.replays_state = replays_state;
+
+        let subjects = required(&run.plan, &ending.commands).into_iter();
+        let mut answers = Vec::from_iter(subjects.map(|subject| subject.met("seen")));
+        answers.push(lacking.unmet(Shortfall::Chance, "too short"));
+        decide(&run, &[], answers).verdict
+    };
+    let of_copy = Subject::Check(catalogue::CRASH_STATES.name.into());
+
+    assert_eq!(verdict(false, Subject::Operations), RunVerdict::Unknown);
+    assert_eq!(verdict(true, Subject::Operations), RunVerdict::Valid);
+    assert_eq!(verdict(true, of_copy), RunVerdict::Unknown);
+}
+
+#[test]
 fn only_a_failed_recovery_excuses_the_checks_that_need_a_cluster() {
     let forgivable = |failed: &str| {
         let mut verdicts = vec![result(failed, Valid::No)];
