@@ -265,18 +265,23 @@ fn the_first_clusters_of_a_deck_take_the_extreme_values() {
         ("--size".into(), words("1MB 64kB 2GB")),
     ];
 
-    let mut episodes = night(&mut swarm, 150);
-    let deck = episodes[0].dealt.name.clone();
-    episodes.retain(|episode| episode.dealt.name == deck);
-    let flags = Vec::from_iter(
-        episodes
-            .iter()
-            .map(|episode| episode.plan.node_flags().join(" ")),
-    );
+    let mut of_decks = BTreeMap::<_, Vec<_>>::new();
+    for Episode { row, plan, .. } in night(&mut swarm, 150) {
+        if row.deck.load != Load::Heavy {
+            let of_deck = of_decks.entry(row.key()).or_default();
+            of_deck.push(plan.node_flags());
+        }
+    }
+    let flags_of = |cluster: usize| {
+        let clusters = of_decks.values().filter_map(|of_deck| of_deck.get(cluster));
+        BTreeSet::from_iter(clusters.flatten().cloned())
+    };
 
-    assert_eq!(flags[0], "--count=2 --time=10ms --size=64kB");
-    assert_eq!(flags[1], "--count=100000 --time=1s --size=2GB");
-    assert!(flags.iter().any(|flags| flags.contains("--count=20 ")));
+    let smallest = BTreeSet::from_iter(words("--count=2 --time=10ms --size=64kB"));
+    let largest = BTreeSet::from_iter(words("--count=100000 --time=1s --size=2GB"));
+    assert_eq!(flags_of(0), smallest);
+    assert_eq!(flags_of(1), &smallest | &largest);
+    assert!(!flags_of(2).is_subset(&flags_of(1)));
 }
 
 #[test]

@@ -43,10 +43,12 @@ pub(super) fn pick(varied: &Varied, cluster: u32, plan: &mut Plan, rng: &mut Std
     }
 }
 
-/// Most bugs need an extreme setting, so the first cluster takes the smallest value, and the second cluster the largest.
+/// Most bugs need an extreme setting. Small values make rare events frequent, so the first cluster takes the smallest value.
+/// The second cluster flips a coin between both extremes, because all decks would otherwise test the same two combinations.
 /// Values that are neither numbers nor times have no extremes.
 fn value<'a>(values: &'a [String], cluster: u32, rng: &mut StdRng) -> Option<&'a String> {
     let any = values.choose(rng);
+    let takes_largest = rng.random();
     let sizes = values.iter().map(|value| Some((size(value)?, value)));
     let Some(mut sizes) = sizes.collect::<Option<Vec<_>>>() else {
         return any;
@@ -54,8 +56,8 @@ fn value<'a>(values: &'a [String], cluster: u32, rng: &mut StdRng) -> Option<&'a
 
     sizes.sort_by(|left, right| left.0.total_cmp(&right.0));
     match cluster {
-        0 => sizes.first().map(|(_, value)| *value),
-        1 => sizes.last().map(|(_, value)| *value),
+        1 if takes_largest => sizes.last().map(|(_, value)| *value),
+        0 | 1 => sizes.first().map(|(_, value)| *value),
         _ => any,
     }
 }
