@@ -12,8 +12,8 @@ use std::ops::RangeInclusive;
 use super::profile::cores;
 use records::run::seen::{Seen, Undisturbed};
 
-/// Cores that a light load may cost.
-const LIGHT_CORES: f64 = 0.15;
+/// Cores that a light load may cost at the efficiency of the peak. Without full batches, it costs several times as much.
+const LIGHT_CORES: f64 = 0.06;
 /// Limits of a light load. Below them, a short episode does too little for a verdict.
 const LIGHT: RangeInclusive<f64> = 50.0..=600.0;
 /// Lowest rate at which a node that is absent for a moment misses many writes.
@@ -122,7 +122,7 @@ mod tests {
     fn a_slow_database_gets_less_load_and_a_fast_database_more() {
         let rates = [20.0, 150.0, 500.0, 3000.0, 50_000.0].map(|peak| with_peak(peak).light());
 
-        assert_eq!(rates, [10.0, 50.0, 50.0, 300.0, 600.0]);
+        assert_eq!(rates, [10.0, 50.0, 50.0, 120.0, 600.0]);
         assert_eq!(with_peak(500.0).brisk(), 100.0);
         assert_eq!(with_peak(3000.0).heavy(0.5), 1000.0);
         assert_eq!(with_peak(200.0).heavy(2.0), 160.0);
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn timeouts_without_a_fault_halve_the_rate_until_episodes_are_served_again() {
-        let mut capacity = with_peak(2000.0);
+        let mut capacity = with_peak(5000.0);
 
         capacity.add(200.0, &episode(30, 40), 0.0);
         assert_eq!((capacity.light(), capacity.heavy(1.0)), (100.0, 100.0));

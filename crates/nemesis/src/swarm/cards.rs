@@ -62,13 +62,20 @@ pub(super) fn requests(_: &Swarm, _: &View) -> Vec<FaultSpec> {
 }
 
 pub(super) fn disk_faults(swarm: &Swarm, _: &View) -> Vec<FaultSpec> {
-    let mut cards = Vec::from_iter(plain(swarm).filter(|card| is_of_disks(card.row())));
+    let of_disks = plain(swarm).filter(|card| is_of_disks(card.row()));
+    let mut cards = Vec::from_iter(of_disks.filter(|card| !card.row().leaves_damage));
 
     // These scenarios need mounted disks, as the fault `disk-error` does.
     if swarm.has(&DISK_ERROR) {
         cards.extend(OF_DISKS.map(|name| variant(&LINK_SCENARIO, name)));
     }
     with_programs(swarm, cards)
+}
+
+/// The fault takes the kinds of files and of damage in turn, so one round in another deck would leave most of them untested.
+pub(super) fn damage(swarm: &Swarm, _: &View) -> Vec<FaultSpec> {
+    let cards = plain(swarm).filter(|card| card.row().leaves_damage);
+    with_programs(swarm, cards.collect())
 }
 
 pub(super) fn other_faults(swarm: &Swarm, _: &View) -> Vec<FaultSpec> {

@@ -121,6 +121,11 @@ impl Swarm {
         self.positions.of(row.key()) + running.filter(|hand| hand.deck == row.key()).count() as u32
     }
 
+    /// Returns true if a deck has had its two clusters with extreme settings.
+    pub(super) fn is_past_extremes(&self, row: Row) -> bool {
+        self.clusters_of(row) >= 2
+    }
+
     /// Deals the least played cards that can act in the cluster of a plan, at most `count` of them.
     pub(super) fn deal(
         &self,

@@ -168,6 +168,11 @@ impl Swarm {
             shortest = shortest.max(LONGEST.min(share / 2));
         }
 
+        // A quiet cluster costs little, so a start and a verdict cost as much as many sequences.
+        if row.deck.load == Load::Ordered {
+            shortest = shortest.max(LONGEST / 3);
+        }
+
         let grown = shortest.saturating_mul(1 + self.clusters_of(row));
         whole_seconds((grown.min(LONGEST) / one([1, 2], rng)).max(shortest))
     }

@@ -69,9 +69,10 @@ pub(super) enum Nodes {
 /// The values and the old data of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Data {
-    /// One coin flip decides about large values, and another about old data.
+    /// One coin flip decides about large values, and another about old data. The clusters with extreme settings get neither:
+    /// with large values and a snapshot after every few writes, a cluster uses the whole machine and still serves nothing.
     Any,
-    /// Small values and no old data, with which the deadlines of the cards were measured.
+    /// Small values and no old data. They cost least, and the deadlines of the cards were measured with them.
     Small,
     /// Values that span a whole page. A later write to the same page would save the data of a failed sync.
     BeyondPage,
@@ -102,7 +103,7 @@ const ON_DISKS: Deck = Deck {
 pub(super) static LANES: [Lane; 3] = [
     Lane {
         name: "protocol",
-        share_in_cluster: 60,
+        share_in_cluster: 55,
         share_alone: 0,
         decks: &[
             Deck {
@@ -115,15 +116,17 @@ pub(super) static LANES: [Lane; 3] = [
             Deck {
                 name: "scenarios",
                 // Each card is a hard case of its own, so even a short swarm should play them all.
-                advance: 4,
+                advance: 6,
                 cards: Some(cards::scenarios),
                 ..USUAL
             },
             Deck {
                 name: "forms",
-                parts: 3,
+                // Each card stands for countless sequences. They are the cheapest steps, as long as their data is small.
+                parts: 6,
                 cards: Some(cards::forms),
                 load: Load::Ordered,
+                data: Data::Small,
                 ..USUAL
             },
             Deck {
@@ -145,7 +148,7 @@ pub(super) static LANES: [Lane; 3] = [
     },
     Lane {
         name: "disks",
-        share_in_cluster: 25,
+        share_in_cluster: 35,
         share_alone: 50,
         decks: &[
             Deck {
@@ -164,10 +167,10 @@ pub(super) static LANES: [Lane; 3] = [
                 ..ON_DISKS
             },
             Deck {
-                name: "other faults",
-                cards: Some(cards::other_faults),
+                name: "catch-ups",
+                cards: Some(cards::catch_ups),
+                load: Load::Writes,
                 nodes: Nodes::Several,
-                has_companions: true,
                 ..ON_DISKS
             },
             Deck {
@@ -179,11 +182,17 @@ pub(super) static LANES: [Lane; 3] = [
                 ..ON_DISKS
             },
             Deck {
-                name: "catch-ups",
-                cards: Some(cards::catch_ups),
-                load: Load::Writes,
-                nodes: Nodes::Several,
-                ..ON_DISKS
+                name: "damage",
+                cards: Some(cards::damage),
+                data: Data::Small,
+                is_back_to_back: true,
+                ..USUAL
+            },
+            Deck {
+                name: "other faults",
+                cards: Some(cards::other_faults),
+                has_companions: true,
+                ..USUAL
             },
             Deck {
                 name: "failpoints",
@@ -196,7 +205,7 @@ pub(super) static LANES: [Lane; 3] = [
     },
     Lane {
         name: "races",
-        share_in_cluster: 15,
+        share_in_cluster: 10,
         share_alone: 50,
         decks: &[
             Deck {

@@ -47,7 +47,7 @@ impl Swarm {
 
         let mut clients = self.pick_clients(row, plan, rng);
         match row.deck.data {
-            Data::Any if rng.random() => {
+            Data::Any if self.is_past_extremes(row) && rng.random() => {
                 clients.value_size = self.large_size(plan, rng).unwrap_or(sizes::SMALL);
             }
             Data::BeyondPage => clients.value_size = sizes::BEYOND_PAGE,

@@ -17,7 +17,7 @@ use records::run::old_data::{BYTES_OF_KEY, Effort, Preload};
 /// The possible numbers of keys. With finer steps, each new estimate would replace the copy. The largest number gives indexes
 /// several levels.
 const KEYS: [u32; 7] = [100, 300, 1000, 3000, 10_000, 30_000, 100_000];
-/// Longest loading of many keys. A few keys get a thirtieth of that, because all nodes must also read them twice.
+/// Longest loading of many keys. A few keys get far less: all nodes read them twice, and each snapshot contains them.
 const LONGEST_LOADING: Duration = Duration::from_secs(30);
 /// Number of episodes that begin with one copy. They all have the same settings.
 const USES_OF_COPY: u32 = 6;
@@ -126,15 +126,13 @@ impl Swarm {
             return;
         }
 
-        // Most bugs need no old data, and show sooner without it. So the clusters with the extreme settings get none.
-        let is_early = self.clusters_of(row) < 2;
         let (within, value_size) = match row.deck.data {
             Data::ManyKeys => {
                 let share = self.time_for(row.lane, left);
                 (LONGEST_LOADING.min(share / 4), 100)
             }
-            Data::Any if !is_early && rng.random() => {
-                (LONGEST_LOADING / 30, plan.stimulus.load.value_size)
+            Data::Any if self.is_past_extremes(row) && rng.random() => {
+                (LONGEST_LOADING / 200, plan.stimulus.load.value_size)
             }
             Data::Any | Data::Small | Data::BeyondPage => return,
         };
