@@ -142,7 +142,8 @@ impl RepeatCommand {
         } = &plan.stimulus;
 
         let mut flags = format!(" --workload {workload}");
-        let interval = interval.as_secs_f64();
+        // `as_secs_f64` rounds twice, and would print 1.668 s as 1.6680000000000001.
+        let interval = interval.as_nanos() as f64 / 1e9;
         if let Some(name) = schedule_name {
             flags += &format!(" --schedule {name} --interval {interval}");
         } else if let Some(file) = &self.schedule {
