@@ -88,6 +88,11 @@ impl Capacity {
         self.limited(rate).max(self.light())
     }
 
+    /// Returns a rate that limits only the fastest databases. Each client still waits for its reply.
+    pub(super) fn highest(&self) -> f64 {
+        self.limited(*RATES.end())
+    }
+
     /// Returns the rate that costs these cores. It stays below the peak, where operations would time out.
     fn served_by(&self, cores: f64) -> Option<f64> {
         Some(self.peak? * (cores / self.peak_cores?).min(0.8))

@@ -159,8 +159,9 @@ impl Swarm {
             return given;
         }
 
-        let needs_failovers = row.deck.load != Load::Heavy;
-        let mut shortest = self.profile.shortest(failover * u32::from(needs_failovers));
+        let recovery = failover.max(self.profile.restart());
+        let has_faults = row.deck.load != Load::Heavy;
+        let mut shortest = self.profile.shortest(recovery * u32::from(has_faults));
 
         // Many keys take long to load, to read and to check, however short the episode is.
         if row.deck.data == Data::ManyKeys {

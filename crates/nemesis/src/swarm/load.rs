@@ -151,7 +151,11 @@ impl Swarm {
             },
             Load::Heavy => Clients {
                 count: one([MOST_CLIENTS / 2, MOST_CLIENTS * 3 / 4], rng),
-                rate: capacity.heavy(self.cores_for_heavy_load(row)),
+                rate: if self.runs_at_full_speed(row) {
+                    capacity.highest()
+                } else {
+                    capacity.heavy(self.cores_for_heavy_load(row))
+                },
                 keys: one([2, 5, 10], rng),
                 is_open: false,
                 // A race with a task needs keys that change all the time.

@@ -113,10 +113,10 @@ impl Profile {
         seconds(median(self.extras_s.iter().copied()).unwrap_or(0.0))
     }
 
-    /// Returns the length of a short episode in which a failover takes this long. A start and a verdict cost several times as
-    /// much CPU time as the faults of the same time, and must not take most of it.
-    pub(super) fn shortest(&self, failover: Duration) -> Duration {
-        let by_faults = FAILOVERS * failover.max(self.restart());
+    /// Returns the length of a short episode in which the recovery from a fault takes this long. A start and a verdict cost
+    /// several times as much CPU time as the faults of the same time, and must not take most of it.
+    pub(super) fn shortest(&self, recovery: Duration) -> Duration {
+        let by_faults = FAILOVERS * recovery;
         let by_start = (20 * self.start()).min(2 * SHORTEST).max(3 * self.start());
         by_faults.max(by_start).max(SHORTEST)
     }

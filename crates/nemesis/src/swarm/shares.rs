@@ -87,12 +87,22 @@ impl Swarm {
 
     /// Returns the percent of the CPU time that a lane gets.
     fn share_of(&self, lane: &Lane) -> u32 {
-        let mut for_clusters = LANES.iter().filter(|lane| lane.share_alone == 0);
-        if for_clusters.any(|lane| self.has_decks(lane)) {
+        if self.is_replicated() {
             lane.share_in_cluster
         } else {
             lane.share_alone
         }
+    }
+
+    fn is_replicated(&self) -> bool {
+        let mut for_clusters = LANES.iter().filter(|lane| lane.share_alone == 0);
+        for_clusters.any(|lane| self.has_decks(lane))
+    }
+
+    /// Returns true if the clients of a deck run as fast as they can. The chance of a race grows faster than the rate, so a
+    /// short load at full speed finds more. But that load would starve tasks, and cost other clusters their leaders.
+    pub(super) fn runs_at_full_speed(&self, row: Row) -> bool {
+        row.deck.cards.is_none() && !self.is_replicated()
     }
 
     /// Returns a lane's share of the time `left` for all episodes.
@@ -115,6 +125,7 @@ impl Swarm {
     pub(super) fn cores_of(&self, row: Row) -> f64 {
         match self.shares.used.get(row.key()) {
             Some(used) => used.cpu_time.as_secs_f64() / used.time.as_secs_f64().max(1.0),
+            None if self.runs_at_full_speed(row) => self.own_cores(),
             None if row.deck.load == Load::Heavy => self.cores_for_heavy_load(row),
             None => self.profile.usual_cores,
         }

@@ -245,6 +245,16 @@ fn tasks_soon_run_on_a_copy_of_many_keys() {
 }
 
 #[test]
+fn only_a_single_server_without_tasks_gets_a_load_at_full_speed() {
+    for (sizes, is_alone) in [(&[3][..], false), (&[1], true)] {
+        for Episode { row, plan, .. } in night(&mut surveyed(sizes), 60) {
+            let is_above_peak = plan.stimulus.rate > 2000.0;
+            assert_eq!(is_above_peak, is_alone && row.deck.cards.is_none());
+        }
+    }
+}
+
+#[test]
 fn a_command_that_loads_old_data_gives_the_first_tasks_the_most_keys() {
     let mut swarm = surveyed(&[1]);
     swarm.loads_in_bulk = true;
