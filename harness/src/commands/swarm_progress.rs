@@ -183,7 +183,7 @@ mod tests {
         assert_eq!(line(&record), "an acknowledged write is lost (partition)");
 
         let live = record.failures[0].detections[0].clone();
-        record.failures[0].detections[0].check_in_copy = Some("kept".into());
+        record.failures[0].detections[0].check = "crash-states".into();
         record.failures[0].circumstances.crash_state = Some(Box::new(CrashState {
             number: 1,
             at_ns: 0,

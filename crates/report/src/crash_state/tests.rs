@@ -81,7 +81,7 @@ fn run_with(states: &[CrashState]) -> Run {
     for (position, state) in states.iter().enumerate() {
         let mut failure = failed(Class::LostWrite, "").failures.remove(0);
         failure.detections[0].rank = Some(position);
-        failure.detections[0].check_in_copy = Some("kept".into());
+        failure.detections[0].check = "crash-states".into();
         failure.circumstances.crash_state = Some(Box::new(state.clone()));
         run.failures.push(failure);
         run.detections.push(Detection {

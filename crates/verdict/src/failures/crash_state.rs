@@ -15,7 +15,7 @@ use records::run::copies::FlawKind;
 use records::run::crash_states::{Crash, CrashState, Moment};
 use records::run::observation::Harm;
 
-/// The usual name of the check that judges the copies.
+/// Name of the check that judges the copies. It gets a prefix if the user has a check of the same name.
 const CRASH_STATES: &str = "crash-states";
 
 impl CheckFailure {
@@ -153,10 +153,10 @@ fn undone_by(state: &CrashState) -> BTreeSet<Undone> {
 /// Returns true if a run's own cluster has shown a failure. If a copy has shown the same symptom, the circumstances of the
 /// failure have a crash state all the same.
 pub fn is_of_own_cluster(failure: &Failure) -> bool {
-    // A journal drops the state of most detections, and earlier releases have stored no `check_in_copy`.
+    // A journal drops the state of most detections, but keeps their checks.
     let mut detections = failure.direct_detections();
     failure.circumstances.crash_state.is_none()
-        || detections.any(|it| it.check != CRASH_STATES && it.check_in_copy.is_none())
+        || detections.any(|detection| !detection.check.ends_with(CRASH_STATES))
 }
 
 /// Returns true for a wrong output of `--dump`. All have one key, so only their files distinguish two bugs.

@@ -436,7 +436,7 @@ mod tests {
 
         let mut failure = Failure::example(Class::LostWrite, "");
         let live = failure.detections[0].clone();
-        failure.detections[0].check_in_copy = Some("kept".into());
+        failure.detections[0].check = "crash-states".into();
         failure.circumstances.crash_state = Some(Box::new(state));
         write_verdict(run.path(), &failure);
         assert!(has_state_to_replay(run.path()));
